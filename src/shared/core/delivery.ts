@@ -73,7 +73,7 @@ export type ReleasableSlot = {
   leaveBriefly?(): void;
   /** True if the transport has passed the delivery on without a slot, as after `leaveBriefly`. */
   readonly hasLeft?: boolean;
-  /** Waits for a free slot. */
+  /** Waits for a free slot, or until the delivery's signal aborts. */
   back(): Promise<void>;
   /** Takes a slot immediately, because the work that this delivery continues already holds one. */
   inherit(): void;

@@ -29,8 +29,16 @@ export interface BusyStream {
    * @param commitMs the average time between the stream's commits
    */
   isSurplus(commitMs: number): boolean;
-  /** Leaves, and joins again after a few seconds, or as soon as the resource needs another stream. */
-  takeBreak(): Promise<void>;
+  /**
+   * Leaves, and joins again after a few seconds, or as soon as the resource needs another stream.
+   * @param isStopped a pause or close also ends the break
+   */
+  takeBreak(isStopped: () => boolean): Promise<void>;
+}
+
+interface Break {
+  isStopped(): boolean;
+  end(): void;
 }
 
 /** As long as the interval between the searches of an idle worker. */
@@ -42,35 +50,37 @@ const fastCommitMs = 20;
 export function createBusyStreams(clock: Clock, resource: SharedResource): BusyStreams {
   /** The extra stream uses the resource while another stream reads or commits. */
   const needed = resource.capacity + 1;
-  /** Each function ends a break. Oldest first. */
-  const breaks = new Set<() => void>();
+  /** Oldest first. */
+  const breaks = new Set<Break>();
   const members = new Set<BusyStream>();
   let cancelCheck: (() => void) | undefined;
 
   const checkLater = (): void => {
     cancelCheck = clock.after(checkEveryMs, () => {
       checkLater();
-      const [endOldest] = breaks;
-      if (!resource.hasWaiters()) endOldest?.();
+      for (const { isStopped, end } of breaks) if (isStopped()) end();
+      const [oldest] = breaks;
+      if (!resource.hasWaiters()) oldest?.end();
     });
   };
 
   const leave = (stream: BusyStream): void => {
     members.delete(stream);
-    for (const end of breaks) if (members.size < needed) end();
+    for (const { end } of breaks) if (members.size < needed) end();
   };
 
-  const takeBreak = (stream: BusyStream): Promise<void> =>
+  const takeBreak = (stream: BusyStream, isStopped: () => boolean): Promise<void> =>
     new Promise((resolve) => {
       const end = () => {
         cancelTimer();
-        breaks.delete(end);
+        breaks.delete(own);
         if (breaks.size === 0) cancelCheck?.();
         members.add(stream);
         resolve();
       };
       const cancelTimer = clock.after(breakMs, end);
-      if (breaks.add(end).size === 1) checkLater();
+      const own = { isStopped, end };
+      if (breaks.add(own).size === 1) checkLater();
       leave(stream);
     });
 
@@ -81,7 +91,7 @@ export function createBusyStreams(clock: Clock, resource: SharedResource): BusyS
         leave: () => leave(stream),
         isSurplus: (commitMs) =>
           commitMs >= fastCommitMs && members.size > needed && resource.hasWaiters(),
-        takeBreak: () => takeBreak(stream),
+        takeBreak: (isStopped) => takeBreak(stream, isStopped),
       };
       return stream;
     },

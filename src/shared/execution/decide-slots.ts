@@ -72,7 +72,7 @@ export function decideNextQueue(load: SlotLoad, mayBegin: boolean): SlotQueue | 
  * @param ofStream how many of the `waiting` deliveries belong to the stream
  */
 export const crowdsOutOthers = (ofStream: number, waiting: number): boolean =>
-  ofStream >= 2 && ofStream >= waiting / 4;
+  ofStream > 0 && ofStream >= waiting / 4;
 
 /** An amount of unacked deliveries. */
 export interface Unacked {

@@ -57,8 +57,8 @@ async function roomToRun(
     // The stream has a place in the queue already, and another worker can run a parked head.
     if (deliveries.isQueued(position) && early === 'park' && isParkable?.() !== false)
       return { wait: waitBecause('busy') };
-    await deliveries.whileQueued(position, slot.regain);
-    if (context?.signal.aborted) return { wait: waitBecause('noConnection') };
+    if (!(await deliveries.whileQueued(position, slot.regain)))
+      return { wait: waitBecause('noConnection') };
   }
   if (lacksRetrySlot(layer, cursor, context) && isParkable?.() !== false)
     return { wait: waitBecause('retry') };
@@ -126,7 +126,8 @@ export async function takeTurn(
     if (decision.kind !== 'process') return decision;
 
     // If the cursor changes during this wait, the conditional write fails.
-    const { wait, ticket, hasWaited } = await roomToRun(layer, decision.cursor, delivery);
+    const room = roomToRun(layer, decision.cursor, delivery);
+    const { wait, ticket, hasWaited } = await layer.deliveries.whileReplaceable(delivery, room);
     if (wait) return wait;
     const releaseAndThrow = (error: unknown): never => {
       ticket?.release();
@@ -144,7 +145,8 @@ export async function takeTurn(
       return {
         kind: 'process',
         position,
-        message,
+        // An erasure may have replaced the message with a tombstone meanwhile.
+        message: delivery.message,
         lease: claim,
         ticket,
         before: current,

@@ -42,7 +42,8 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
   /** Those that use the share of the flow control. */
   const waiting = new Set<PulledDelivery>();
   const bytes = { all: 0, waiting: 0 };
-  let isClosing = false;
+  /** Set during a pause or close. */
+  let closedBy: Error | undefined;
 
   const forget = (delivery: PulledDelivery) => {
     const own = bytesOf.get(delivery) ?? 0;
@@ -63,6 +64,22 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
     queueMicrotask(fillSlots);
   };
 
+  /** A delivery that is aborted goes to another worker, and must not wait for a running handler. */
+  const regain = (delivery: PulledDelivery): Promise<void> =>
+    new Promise((resolve) => {
+      if (closedBy) delivery.stop(closedBy);
+      const { signal } = delivery.context;
+      if (signal.aborted) return resolve();
+      const giveUp = () => resolve(cancel());
+      const cancel = delivery.slot.wait('returning', () => {
+        signal.removeEventListener('abort', giveUp);
+        forget(delivery);
+        resolve();
+      });
+      signal.addEventListener('abort', giveUp);
+      fillSlots();
+    });
+
   return {
     of(delivery) {
       const { slot } = delivery;
@@ -75,7 +92,7 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
             messages: held.messages + waiting.size + added,
             bytes: held.bytes + bytes.waiting + added * own,
           };
-          return !isClosing && fitsWaitingShare(wanted, outstanding);
+          return !closedBy && fitsWaitingShare(wanted, outstanding);
         },
         leave() {
           release(delivery, own);
@@ -87,14 +104,7 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
           slot.take();
           forget(delivery);
         },
-        back: () =>
-          new Promise((resolve) => {
-            slot.wait('returning', () => {
-              forget(delivery);
-              resolve();
-            });
-            fillSlots();
-          }),
+        back: () => regain(delivery),
       };
     },
     size: () => bytesOf.size,
@@ -104,11 +114,11 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
     forget,
     isMemoryFull: () => !fitsWaitingShare({ messages: 0, bytes: bytes.all }, outstanding),
     close(why) {
-      isClosing = true;
+      closedBy = why;
       for (const delivery of bytesOf.keys()) delivery.stop(why);
     },
     reopen() {
-      isClosing = false;
+      closedBy = undefined;
     },
   };
 }

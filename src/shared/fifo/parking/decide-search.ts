@@ -12,6 +12,8 @@ export const searchEveryMs = 3_000;
 const busySearchEveryMs = 15_000;
 /** A worker searches for this long after its start, and after it has last shared a backlog. */
 const searchForMs = 60_000;
+/** The shorter bursts of ordinary traffic start no search. */
+export const leastSharedBacklog = 10;
 /** A search ends after this many streams that it cannot run. The next search continues after them. */
 export const mostMisses = 32;
 

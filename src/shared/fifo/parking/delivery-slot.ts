@@ -1,4 +1,4 @@
-import type { ReleasableSlot } from '../../core/delivery.ts';
+import type { DeliveryContext, ReleasableSlot } from '../../core/delivery.ts';
 import type { MemoryWait } from './decide-wait.ts';
 
 /** The concurrency slot of a pulled delivery. A delivery needs its slot only to run a stream. */
@@ -9,17 +9,22 @@ export interface DeliverySlot {
   releaseToWait(wait: MemoryWait): void;
   /** Makes room for another delivery to wait. */
   releaseToPark(): Promise<void>;
-  /** Waits for a free slot, if the slot is released. */
-  regain(): Promise<void>;
+  /**
+   * Waits for a free slot, if the slot is released.
+   * @returns false if the delivery was aborted, and must run nothing
+   */
+  regain(): Promise<boolean>;
   /** Called when a run takes the waiting delivery. */
   inherit(): void;
 }
 
-export function deliverySlotOf(slot: ReleasableSlot): DeliverySlot {
+export function deliverySlotOf(slot: ReleasableSlot, context: DeliveryContext): DeliverySlot {
   let isReleased = slot.hasLeft === true;
   const regain = async () => {
-    if (isReleased) await slot.back();
-    isReleased = false;
+    if (!isReleased) return true;
+    await slot.back();
+    isReleased = context.signal.aborted;
+    return !isReleased;
   };
   return {
     isReleased: () => isReleased,
@@ -33,7 +38,7 @@ export function deliverySlotOf(slot: ReleasableSlot): DeliverySlot {
     async releaseToPark() {
       // A busy stream gives up a slot only once a second, so a backlog cannot be parked in slots.
       // Protection: parking needs no slot.
-      if (!slot.leaveBriefly) return regain();
+      if (!slot.leaveBriefly) return void (await regain());
       slot.leaveBriefly();
       isReleased = true;
     },

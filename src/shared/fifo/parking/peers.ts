@@ -53,7 +53,7 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
     onBacklog({ stream, epoch, seq }: StreamPosition, delta: number): void {
       if (messagesLeft > 0) backlogs.set(stream, { epoch, seq, delta, atMs: clock.monotonicMs() });
     },
-    /** Called after this worker has parked a message, or has run a backlog. */
+    /** Called after this worker has parked a message of a backlog, or has run a backlog. */
     noteShared(): void {
       if (messagesLeft > 0) for (const watcher of watchers) watcher();
     },
