@@ -3,14 +3,18 @@ import type { PulledSubscription } from '../../../src/shared/core/pubsub-client.
 import type { Machine } from '../engine/machine.ts';
 import { maxExtensionMs } from '../toolkit/settings.ts';
 import type { Broker, Receiver } from './pubsub.ts';
+import { createAckBatches } from './pubsub-acks.ts';
 
 /** Longer than a message is in transit to its machine. */
 const halfCloseMs = 12;
+/** The client's default for `batching.maxMilliseconds`. */
+const defaultAckDelayMs = 100;
 
 /**
  * A subscription of Google's client, as `startPull` uses it. It extends the ack deadline of each
  * delivery while its machine runs.
- * @param flowControl the client's default limit on unacked messages; without it there is no limit
+ * @param flowControl the client's default limit on unacked messages; without it there is no limit,
+ * and acks arrive at once
  */
 export function streamingPull(
   broker: Broker,
@@ -22,6 +26,8 @@ export function streamingPull(
   const events = new EventEmitter();
   let streams = 0;
   let maxMessages = flowControl;
+  let ackDelayMs = defaultAckDelayMs;
+  const acks = flowControl ? createAckBatches(machine, () => ackDelayMs) : undefined;
   const receiverOf = (stream: number): Receiver => ({
     machine,
     extendsForMs: maxExtensionMs,
@@ -32,6 +38,12 @@ export function streamingPull(
     ) {
       // What was in transit on a closed stream does not arrive on the next stream.
       if (stream !== streams) return;
+      const later = acks?.expect();
+      const send = (kind: 'ack' | 'nack') => {
+        const reason = reasonFor(messageId);
+        if (later) later(() => answer(kind, reason));
+        else answer(kind, reason);
+      };
       events.emit('message', {
         id: messageId,
         data: Buffer.from(data),
@@ -41,10 +53,10 @@ export function streamingPull(
         publishTime: new Date(publishTimeMs),
         received: machine.system.clock.nowMs(),
         async ackWithResponse() {
-          answer('ack', reasonFor(messageId));
+          send('ack');
           return 'SUCCESS';
         },
-        nack: () => answer('nack', reasonFor(messageId)),
+        nack: () => send('nack'),
       });
     },
   });
@@ -76,11 +88,13 @@ export function streamingPull(
     off: (event, listener) => events.off(event, listener as () => void),
     setOptions(options) {
       maxMessages = Object(options).flowControl?.maxMessages ?? maxMessages;
+      ackDelayMs = Object(options).batching?.maxMilliseconds ?? ackDelayMs;
     },
     async close() {
       detach?.();
       detach = undefined;
       trackers.length = 0;
+      if (acks) await acks.allSent();
     },
   };
 }
