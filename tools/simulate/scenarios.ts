@@ -195,7 +195,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     simulate: simulateIsolation,
     promises: isolationPromises,
     situations: isolationSituations,
-    lists: ['disasters', 'outages'],
+    lists: ['disasters', 'outages', 'joinsAtMs'],
     leastPlaces: 2,
   }),
 };

@@ -21,6 +21,7 @@ const oneWorker = {
   spared: [],
   disasters: [],
   outages: [],
+  joinsAtMs: [],
   calls: calmCalls,
   broker: calmBroker,
   handler: { fails: 0, slow: 0, slowMs: 0, killed: 0, frozen: 0 },
@@ -29,6 +30,7 @@ const oneWorker = {
 
 const underPolicy = {
   delivery: 'pull',
+  flowControl: 160,
   transaction: false,
   storesRetries: false,
   onPoison: 'retry',
@@ -40,7 +42,7 @@ const doublingBackOff = { minMs: 1_000, maxMs: 600_000 };
 /** A worker is killed between the claim of a message and the start of its handler. */
 export const killsBehindOrderingKey: Plan = {
   ...oneWorker,
-  seed: 9_000_001_111,
+  seed: 9_000_001_150,
   troubledMs: 240_000,
   items: times(120, (n) => ({ ...slow(`p${n}`, 5_000), orderingKey: 'p' })),
   disasters: times(7, (n) => ({ kind: 'kill', place: 0, atMs: n * 25_000, forMs: 1_000 })),
@@ -82,4 +84,44 @@ export const replacementsInOutage: Plan = {
   ],
   outages: [{ atMs: 6_387, forMs: 180_000, failsAfterMs: 0 }],
   setup: { ...underPolicy, aim: 'busy', concurrency: 5, withoutDatabase: 'open', doublingBackOff },
+};
+
+const withoutPolicy = {
+  delivery: 'pull',
+  flowControl: 1_000,
+  transaction: false,
+  storesRetries: true,
+  onPoison: 'retry',
+  maxDeliveryAttempts: undefined,
+} as const;
+
+const backlog = (streams: number, length: number, takesMs: number): Item[] =>
+  times(length, (n) => ({ ...slow(`a${n}`, 5_000), stream: `a${n % streams}`, takesMs }));
+
+/** Each turn uses up the stream's deliveries, and the last ack still fills a place of the window. */
+export const oneSlotAndQuickHandler: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_141,
+  troubledMs: 120_000,
+  items: [...backlog(1, 500, 160), ...healthy(1_000)],
+  setup: { ...withoutPolicy, aim: 'backlog', concurrency: 1 },
+};
+
+/** The backlog beyond the widest flow control must be parked while its stream has the only slot. */
+export const oneSlotAndLongBacklog: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_056,
+  troubledMs: 120_000,
+  items: [...backlog(1, 2_000, 1_000), ...healthy(1_000)],
+  setup: { ...withoutPolicy, aim: 'backlog', concurrency: 1 },
+};
+
+/** A second worker starts when Pub/Sub has nothing left to deliver. */
+export const workerAddedToBacklog: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_484,
+  troubledMs: 90_000,
+  joinsAtMs: [25_000],
+  items: backlog(12, 1_200, 400),
+  setup: { ...withoutPolicy, aim: 'sharing', concurrency: 100, transaction: true, connections: 3 },
 };

@@ -1,27 +1,42 @@
 /** @module-tag git-history */
 import { describe, expect, test } from 'vitest';
 import { promises } from '../../../tools/simulate/scenarios/isolation/guarantees.ts';
+import { checkHealthyWaits } from '../../../tools/simulate/scenarios/isolation/healthy-waits.ts';
+import { checkNewWorkers } from '../../../tools/simulate/scenarios/isolation/idle-workers.ts';
 import { simulate } from '../../../tools/simulate/scenarios/isolation/run.ts';
 import { checkUnseenDeadLetters } from '../../../tools/simulate/scenarios/isolation/unseen-dead-letters.ts';
 import {
   killBeforeBatch,
   killsBehindOrderingKey,
+  oneSlotAndLongBacklog,
+  oneSlotAndQuickHandler,
   replacementsInOutage,
+  workerAddedToBacklog,
 } from '../support/isolation-plans.ts';
 
+const deadLetter = [
+  'makes a dead letter that no handler was given',
+  checkUnseenDeadLetters,
+] as const;
+const longWait = ['lets a healthy message wait for the backlog', checkHealthyWaits] as const;
+const idleWorker = ['leaves the new worker idle', checkNewWorkers] as const;
+
 describe.for([
-  ['kills behind an ordering key', killsBehindOrderingKey],
-  ['a kill before a batch is full', killBeforeBatch],
-  ['replaced workers in a database outage', replacementsInOutage],
-] as const)('with %s', ([, plan]) => {
+  ['kills behind an ordering key', killsBehindOrderingKey, deadLetter],
+  ['a kill before a batch is full', killBeforeBatch, deadLetter],
+  ['replaced workers in a database outage', replacementsInOutage, deadLetter],
+  ['one slot and a quick handler', oneSlotAndQuickHandler, longWait],
+  ['one slot and a long backlog', oneSlotAndLongBacklog, longWait],
+  ['a worker that is added to a backlog', workerAddedToBacklog, idleWorker],
+] as const)('with %s', ([, plan, [fault, checkFault]]) => {
   test('every guarantee of isolation holds', async () => {
     const outcome = await simulate(plan);
     expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
   });
 
   // If this fails, a change to the simulator has taken the fault out of the plan.
-  test('version 0.6.0 makes a dead letter that no handler was given', async () => {
+  test(`version 0.6.0 ${fault}`, async () => {
     const outcome = await simulate({ ...plan, release: '0.6.0', releaseChance: 1 });
-    expect(checkUnseenDeadLetters(outcome).broken).not.toEqual([]);
+    expect(checkFault(outcome).broken).not.toEqual([]);
   });
 });

@@ -13,6 +13,7 @@ import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts'
 import { deadLetter } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { toolkitVersion } from '../../../src/shared/core/version.ts';
+import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
 
 export const currentLibrary = {
@@ -23,6 +24,7 @@ export const currentLibrary = {
   toolkitOf,
   operatorOf,
   firestoreStore,
+  createSemaphore,
   dedupService,
   delayService,
   fifoService,

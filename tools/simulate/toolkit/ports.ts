@@ -21,6 +21,8 @@ export type Services = {
   readonly createSubscription?: (name: string) => void;
   /** The client's default limit on unacked messages; without it there is no limit. */
   readonly flowControl?: number;
+  /** Limits the transactions of the machine's handlers, as a Postgres pool does. */
+  readonly connections?: number | undefined;
   /** Replaces the machine's own calls to Firestore, so that only the database can be down. */
   readonly callDatabase?: Connection['call'];
 };
@@ -49,7 +51,8 @@ const notPermitted = () => Promise.reject(new Error('this account may not create
  */
 export function hostOf(machine: Machine, services: Services, output: Log): Host {
   const { system, call, here } = machine;
-  const { createSubscription, flowControl } = services;
+  const { createSubscription, flowControl, connections } = services;
+  const pool = connections && { handlerSlots: machine.library.createSemaphore(connections) };
   const firestore = documentsClient(services.documents, {
     call: services.callDatabase ?? call,
     here,
@@ -69,7 +72,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
   const ports: Ports<Transaction> = {
     system,
     log: { ...output, debug: notingReasons('debug'), warn: notingReasons('warn') },
-    store: async () => machine.library.firestoreStore(firestore, system.clock),
+    store: async () => ({ ...machine.library.firestoreStore(firestore, system.clock), ...pool }),
     redis: async () => ({
       records: inRedis(services.redis.records),
       done: inRedis(services.redis.done),

@@ -28,6 +28,7 @@ const groupedSharedModules = [
   'core/errors',
   'core/version',
   'backends/firestore/store',
+  'execution/semaphore',
   'failures/retries/verdict',
 ].map((name) => `shared/${name}`);
 
@@ -130,6 +131,9 @@ const operatorOf = (runtime: Record<'streamCommands' | 'redeliver' | 'redrive', 
   deadLetterTopics: { redrive: runtime.redrive },
 });
 
+/** Before 0.5.0, a simulated store has no pool of connections. */
+const createSemaphore = () => undefined;
+
 const loaded: Partial<Libraries> = {};
 
 /** The code of an earlier release. @throws Error if the checkout does not have its commit */
@@ -137,7 +141,8 @@ export function released<Version extends keyof Libraries>(version: Version): Lib
   const load = (file: string) =>
     createRequire(import.meta.url)(join(unpack(version), `${file}.ts`));
   const library: Libraries[Version] =
-    loaded[version] ?? Object.assign({ operatorOf }, ...releases[version].modules.map(load));
+    loaded[version] ??
+    Object.assign({ operatorOf, createSemaphore }, ...releases[version].modules.map(load));
   loaded[version] = library;
   return library;
 }

@@ -11,7 +11,7 @@ import {
   withoutWorker,
 } from './history.ts';
 import type { Outcome } from './outcome.ts';
-import { type Item, leaseMs } from './plan.ts';
+import { type Item, leaseMs, slotsOf } from './plan.ts';
 import { type Span, uncoveredMs } from './spans.ts';
 
 // Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
@@ -92,12 +92,11 @@ function followsSuspect(outcome: Outcome, all: readonly Recovery[], own: Recover
 }
 
 export function checkCrashCosts(outcome: Outcome): Checked {
-  const { concurrency } = outcome.plan.setup;
   const excused = [
     // A later kill may hit the worker that has taken the message over, and has its own cost.
     ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
     ...withoutWorker(outcome),
-    ...occupiedBy(outcome, outcome.calls, retrySlotsOf(concurrency)),
+    ...occupiedBy(outcome, outcome.calls, retrySlotsOf(slotsOf(outcome.plan.setup))),
   ];
   const all = recoveriesOf(outcome);
   const recoveries = all.filter(

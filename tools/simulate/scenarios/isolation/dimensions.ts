@@ -7,6 +7,8 @@ interface Dimension {
   /** Names its dice, so that a new dimension changes no other. */
   readonly name: string;
   readonly chance: number;
+  /** It excuses long waits, or ends the waits of streams. */
+  readonly hidesWaits?: boolean;
   add(plan: Plan, choices: Choices): Plan;
 }
 
@@ -37,10 +39,34 @@ const withDisasters =
     return { ...plan, disasters: [...plan.disasters, ...added] };
   };
 
+const [shortestCallMs, longestCallMs] = [20, 2_000];
+
 const dimensions: readonly Dimension[] = [
+  {
+    name: 'duration of handlers',
+    chance: 0.8,
+    add(plan, { next }) {
+      // Each order of magnitude is as likely as the other.
+      const takesMs = Math.round(shortestCallMs * (longestCallMs / shortestCallMs) ** next());
+      return { ...plan, items: plan.items.map((item) => ({ takesMs, ...item })) };
+    },
+  },
+  {
+    name: 'pool',
+    chance: 0.25,
+    add: (plan, { pick }) =>
+      withSetup(plan, { transaction: true, connections: plan.setup.connections ?? pick(1, 2, 4) }),
+  },
+  {
+    name: 'a worker that joins',
+    chance: 0.2,
+    add: (plan, choices) =>
+      plan.joinsAtMs.length > 0 ? plan : { ...plan, joinsAtMs: [busyInstant(plan, choices)] },
+  },
   {
     name: 'batches',
     chance: 0.4,
+    hidesWaits: true,
     add: (plan, { pick }) =>
       withSetup(plan, { batch: { size: pick(3, 10, 30), waitMs: pick(200, 1_000, 3_000) } }),
   },
@@ -57,6 +83,7 @@ const dimensions: readonly Dimension[] = [
   {
     name: 'database outage',
     chance: 0.4,
+    hidesWaits: true,
     add(plan, choices) {
       const { pick, below } = choices;
       const outage = {
@@ -70,13 +97,19 @@ const dimensions: readonly Dimension[] = [
       return { ...withSetup(plan, setup), outages: [outage] };
     },
   },
-  { name: 'replaced workers', chance: 0.6, add: withDisasters('restart', 3) },
-  { name: 'a kill', chance: 0.25, add: withDisasters('kill', 1) },
+  { name: 'replaced workers', chance: 0.6, hidesWaits: true, add: withDisasters('restart', 3) },
+  { name: 'a kill', chance: 0.25, hidesWaits: true, add: withDisasters('kill', 1) },
 ];
 
-/** Adds each dimension by its own chance. */
-export const withDimensions = (incident: Plan): Plan =>
-  dimensions.reduce((plan, { name, chance, add }) => {
-    const choices = choicesOf(plan.seed, name);
-    return choices.isBelow(chance) ? add(plan, choices) : plan;
-  }, incident);
+/** Adds each dimension by its own chance. Half of the backlogs get none that hides their waits. */
+export function withDimensions(incident: Plan): Plan {
+  const { seed, setup } = incident;
+  const isBacklog = setup.aim === 'backlog' || setup.aim === 'sharing';
+  const showsWaits = isBacklog && choicesOf(seed, 'shown waits').isBelow(0.5);
+  return dimensions
+    .filter(({ hidesWaits }) => !(showsWaits && hidesWaits))
+    .reduce((plan, { name, chance, add }) => {
+      const choices = choicesOf(seed, name);
+      return choices.isBelow(chance) ? add(plan, choices) : plan;
+    }, incident);
+}

@@ -9,9 +9,10 @@ import { currentLibrary } from '../../toolkit/library.ts';
 import { checkCrashCosts } from './crash-costs.ts';
 import { checkHealthyWaits } from './healthy-waits.ts';
 import { meetsOutage, neverMs, runsOf, spanOf, waitsForOperator } from './history.ts';
+import { checkNewWorkers, checkRunningWorkers } from './idle-workers.ts';
 import { checkKeptDeliveries } from './kept-deliveries.ts';
 import type { Outcome, Run } from './outcome.ts';
-import type { Item } from './plan.ts';
+import { type Item, slotsOf } from './plan.ts';
 import { checkUnseenDeadLetters } from './unseen-dead-letters.ts';
 
 type Check = SimulatedPromise<Outcome>['check'];
@@ -27,9 +28,7 @@ const onCurrentCode =
 function checkRetryOfStream(outcome: Outcome): Checked {
   const { items, setup, troubledMs } = outcome.plan;
   // With fewer slots, the hanging retries ahead of it take longer than the incident.
-  const failed = items.filter(
-    ({ behaviour }) => behaviour === 'failsOnce' && setup.concurrency > 2,
-  );
+  const failed = items.filter(({ behaviour }) => behaviour === 'failsOnce' && slotsOf(setup) > 2);
   return each(
     // A stream waits for the database.
     failed.filter(({ atMs }) => !meetsOutage(outcome, { fromMs: atMs, untilMs: troubledMs })),
@@ -85,6 +84,14 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A healthy message starts within seconds beside slow, failing and crashing messages',
     check: onCurrentCode(checkHealthyWaits),
+  },
+  {
+    row: 'A new worker starts work within 15 seconds while streams wait on another',
+    check: onCurrentCode(checkNewWorkers),
+  },
+  {
+    row: 'A worker that has become idle takes over streams that wait on another',
+    check: onCurrentCode(checkRunningWorkers),
   },
   {
     row: 'A failed stream gets its retry beside hanging retries',

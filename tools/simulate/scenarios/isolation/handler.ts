@@ -2,7 +2,7 @@ import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Call, Run } from './outcome.ts';
-import { type Behaviour, delayMs, type Item, timeoutMs } from './plan.ts';
+import { type Behaviour, defaultCallMs, delayMs, type Item, timeoutMs } from './plan.ts';
 import type { World } from './run.ts';
 
 export interface Aborting {
@@ -19,13 +19,14 @@ export type BatchHandler = (
 type Act = Exclude<Behaviour, 'failsOnce' | 'failsThenHangs'>;
 
 function durationMsOf(act: Act | undefined, item: Item | undefined): number {
-  if (act === 'slow') return item?.takesMs ?? 1_000;
+  if (act === 'slow') return item?.takesMs ?? defaultCallMs;
   if (act === 'interrupted') return 3_000;
   return act === 'hangs' ? 2 * timeoutMs : 0;
 }
 
 function actOf({ items, runs, isTroubled }: World, id: string): Act {
   const { behaviour = 'healthy', kills = 0 } = (isTroubled() && items.get(id)) || {};
+  if (behaviour === 'healthy' || behaviour === 'slow') return behaviour;
   const earlier = runs.filter((run) => run.id === id);
   const had = (result: Run['result']) => earlier.some((run) => run.result === result);
   if (behaviour === 'waits') return had('postponed') ? 'healthy' : 'waits';

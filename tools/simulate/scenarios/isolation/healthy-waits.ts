@@ -1,5 +1,6 @@
 import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
+import { backlogWaitMs, isInBacklog } from './backlog-waits.ts';
 import {
   hadDelivery,
   killsOf,
@@ -12,21 +13,12 @@ import {
   wasStored,
 } from './history.ts';
 import type { Call, Outcome } from './outcome.ts';
-import { delayMs, type Item, leaseMs, timeoutMs } from './plan.ts';
+import { delayMs, type Item, leaseMs, slotsOf, timeoutMs } from './plan.ts';
 import { intersectionOf, type Span, uncoveredMs } from './spans.ts';
 
 // Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
 
 const boundMs = 10_000;
-/** The calls that park a message, at the simulator's latency. */
-const parkingMs = 60;
-/** A stream gives up its slot after a second, or after its current handler call. */
-const turnMs = 2_000;
-/** With few slots, the flow control doubles once for each turn of a busy stream. */
-const doublings = 5;
-
-const isInBacklog = ({ behaviour, stream }: Item): boolean =>
-  behaviour === 'slow' && stream !== undefined;
 
 /**
  * The calls whose messages are not known to have failed. Without `retry`, a worker knows only of
@@ -70,10 +62,10 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
 
 /** The times at which first attempts occupy every slot of a worker that retries leave free. */
 function behindFirstAttempts(outcome: Outcome): Span[] {
-  const { concurrency } = outcome.plan.setup;
-  const reserved = Math.max(concurrency - retrySlotsOf(concurrency), 1);
+  const slots = slotsOf(outcome.plan.setup);
+  const reserved = Math.max(slots - retrySlotsOf(slots), 1);
   return intersectionOf(
-    occupiedBy(outcome, outcome.calls, concurrency),
+    occupiedBy(outcome, outcome.calls, slots),
     occupiedBy(outcome, firstAttemptsOf(outcome), reserved),
   );
 }
@@ -83,7 +75,7 @@ function behindFirstAttempts(outcome: Outcome): Span[] {
  * With batches they do so while they wait for the calls that retries may use.
  */
 function behindUnknownRetries(outcome: Outcome): Span[] {
-  const { batch, storesRetries, concurrency } = outcome.plan.setup;
+  const { batch, storesRetries } = outcome.plan.setup;
   if (!batch || storesRetries) return [];
   const hasRunElsewhere = (id: string, { machine, beganAtMs }: Call) =>
     outcome.runs.some(
@@ -92,15 +84,14 @@ function behindUnknownRetries(outcome: Outcome): Span[] {
   const retries = firstAttemptsOf(outcome).filter((call) =>
     call.ids.every((id) => hasRunElsewhere(id, call)),
   );
-  return occupiedBy(outcome, retries, retrySlotsOf(concurrency));
+  return occupiedBy(outcome, retries, retrySlotsOf(slotsOf(outcome.plan.setup)));
 }
 
 /** How long a healthy message may wait while first attempts leave a slot free. */
 function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span): number {
   const { items, setup } = outcome.plan;
-  const ahead = items.filter(isInBacklog).length;
   const hangs = items.some(({ behaviour }) => /hangs/i.test(behaviour));
-  const isOnlySlot = setup.concurrency === 1;
+  const isOnlySlot = slotsOf(setup) === 1;
   const kills = killsOf(outcome).filter(({ atMs }) => atMs > fromMs - leaseMs && atMs < untilMs);
   // A standby must take over a stored message, whichever worker had the turn to look for it.
   const leases = kills.filter(
@@ -114,8 +105,7 @@ function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span):
   ).length;
   return (
     boundMs +
-    (ahead * parkingMs) / Math.max(setup.concurrency - 1, 1) +
-    (isOnlySlot && ahead > 0 ? doublings * turnMs : 0) +
+    backlogWaitMs(outcome.plan) +
     (isOnlySlot && hangs ? (1 + handovers + batchesAhead) * timeoutMs : 0) +
     leases * leaseMs
   );
@@ -148,7 +138,7 @@ export function checkHealthyWaits(outcome: Outcome): Checked {
     1,
   );
   const excusedOf = (item: Item, { untilMs }: Span) =>
-    setup.concurrency === 1 && wasStored(outcome, item, untilMs) ? [...busy, ...retrying] : busy;
+    slotsOf(setup) === 1 && wasStored(outcome, item, untilMs) ? [...busy, ...retrying] : busy;
   const waits = items
     .filter(({ behaviour }) => behaviour === 'healthy' || behaviour === 'waits')
     .flatMap((item) => waitsOf(outcome, item).map((wait) => ({ item, wait })))

@@ -10,8 +10,8 @@ export const neverMs = 1e9;
 /** A slot is also taken while a call's keys are claimed and its result is recorded. */
 const bookkeepingMs = 100;
 
-export const runsOf = ({ runs }: Outcome, { id }: Item): Run[] =>
-  runs.filter((run) => run.id === id);
+export const runsOf = ({ runsById }: Outcome, { id }: Item): readonly Run[] =>
+  runsById.get(id) ?? [];
 
 export const lifeOf = ({ lives }: Outcome, machine: Machine): Life | undefined =>
   lives.find((life) => life.machine === machine);

@@ -1,12 +1,19 @@
 import type { Choices, Disaster } from '../../engine/fault-plan.ts';
 import { minute } from '../basic/plan.ts';
-import { type Behaviour, flowControl, type Item, type Setup } from './plan.ts';
+import {
+  type Behaviour,
+  type Item,
+  realFlowControl,
+  type Setup,
+  scaledFlowControl,
+} from './plan.ts';
 
 export interface Incident extends Partial<Setup> {
   readonly items: readonly Item[];
   readonly forMs: number;
   readonly disasters?: readonly Disaster[];
   readonly workers?: number;
+  readonly joinsAtMs?: readonly number[];
 }
 
 export const times = <T>(length: number, make: (n: number) => T): T[] =>
@@ -21,26 +28,81 @@ const healthy = (fromMs: number, stepMs: number): Item[] =>
     ...(n % 2 === 0 && { stream: `h${n}` }),
   }));
 
-/** More than the flow control of all workers. */
-const streamBacklog = (workers: number, first: Behaviour): Item[] =>
-  times((workers + 1) * flowControl, (n) => ({
+const streamBacklog = (length: number, first: Behaviour): Item[] =>
+  times(length, (n) => ({
     id: `a${n}`,
     atMs: 5_000,
     stream: 'a',
     behaviour: n === 1 ? first : 'slow',
   }));
 
+interface BacklogSize {
+  readonly flowControl: number;
+  /** How many messages the backlog has. */
+  readonly length: number;
+}
+
+/**
+ * From half of a worker's flow control to several times as much. Some runs have the real limit,
+ * because the toolkit's own thresholds are not scaled down.
+ */
+function backlogSize({ isBelow, below }: Choices): BacklogSize {
+  const [flowControl, windows] = isBelow(0.2) ? [realFlowControl, 3] : [scaledFlowControl, 5];
+  return { flowControl, length: flowControl / 2 + below((windows - 0.5) * flowControl) };
+}
+
 /** One stream has a backlog, and is slow, hangs, or fails until it is blocked or diverted. */
-function backlog({ pick }: Choices): Incident {
+function backlog(choices: Choices): Incident {
+  const { pick } = choices;
+  const { flowControl, length } = backlogSize(choices);
   const workers = pick(1, 1, 1, 2);
   const first = pick<Behaviour>('slow', 'slow', 'hangs', 'hangs', 'fails');
   return {
     aim: 'backlog',
     workers,
-    forMs: 80_000,
-    items: [...streamBacklog(workers, first), ...healthy(5_000, 1_000)],
+    flowControl,
+    forMs: 2 * minute,
+    items: [...streamBacklog(length, first), ...healthy(5_000, 1_000)],
     ...(first === 'fails' && { onPoison: pick('block', 'divert') }),
     concurrency: pick(1, 1, 1, 2, 5, 20),
+  };
+}
+
+/**
+ * More streams have a backlog than a worker has slots or connections. Another worker joins before,
+ * while or after the backlog is parked, or has been running.
+ */
+function sharing(choices: Choices): Incident {
+  const { pick, below, isBelow } = choices;
+  const { flowControl, length } = backlogSize(choices);
+  const slots = pick(1, 2, 4);
+  const streams = slots + pick(1, 2, 8);
+  // By then, the workers are no longer new.
+  const atMs = pick(5_000, 5_000, 70_000);
+  const workers = pick(1, 1, 1, 2);
+  const joins = workers === 1 || isBelow(0.3);
+  // The first streams may be longer, so that one worker finishes before the other.
+  const streamOf = pick<(n: number) => number>(
+    (n) => n % streams,
+    () => Math.min(below(streams), below(streams)),
+  );
+  return {
+    aim: 'sharing',
+    delivery: 'pull',
+    workers,
+    flowControl,
+    forMs: atMs + 2 * minute,
+    joinsAtMs: joins ? [atMs + pick(below(2_000) - 2_000, below(10_000), below(minute))] : [],
+    ...(isBelow(0.5)
+      ? { concurrency: slots }
+      : { concurrency: pick(20, 100), transaction: true, connections: slots }),
+    items: [
+      ...times(
+        length,
+        (n): Item => ({ id: `a${n}`, atMs, stream: `a${streamOf(n)}`, behaviour: 'slow' }),
+      ),
+      ...healthy(atMs, pick(1_000, 8_000)),
+    ],
   };
 }
 
@@ -95,7 +157,9 @@ function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incid
     disasters: hasPoison ? [] : kills(7, 0, pick(14_000, 18_000, 25_000)),
     items: [
       ...times(Number(hasPoison), (): Item => ({ id: 'x1', atMs: 4_990, behaviour: 'crashes' })),
-      ...(isBelow(0.6) ? [...streamBacklog(1, 'slow'), ...healthy(5_000, 8_000)] : plain),
+      ...(isBelow(0.6)
+        ? [...streamBacklog(2 * scaledFlowControl, 'slow'), ...healthy(5_000, 8_000)]
+        : plain),
     ],
   };
   if (delivery === 'push' || hasPoison || isBelow(0.4)) return incident;
@@ -109,7 +173,7 @@ function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incid
   }
   // Each worker starts after the ack deadlines have passed, and lives for three seconds.
   const disasters = kills(7, 0, 19_000).map((kill) => ({ ...kill, forMs: 16_000 }));
-  return { ...incident, disasters, items: streamBacklog(1, 'slow') };
+  return { ...incident, disasters, items: streamBacklog(2 * scaledFlowControl, 'slow') };
 }
 
 /** A crash loop ends with a worker that has stored a retry, beside an idle worker. */
@@ -173,6 +237,10 @@ type MakeIncident = (choices: Choices, delivery: Setup['delivery']) => Incident;
 export const incidents: readonly [MakeIncident, ...MakeIncident[]] = [
   backlog,
   backlog,
+  backlog,
+  sharing,
+  sharing,
+  sharing,
   retries,
   retries,
   retries,

@@ -41,6 +41,7 @@ export interface Outcome {
   readonly accepted: ReadonlySet<string>;
   readonly calls: readonly Call[];
   readonly runs: readonly Run[];
+  readonly runsById: ReadonlyMap<string, readonly Run[]>;
   /** By the id of their message. */
   readonly deliveries: ReadonlyMap<string, readonly Delivery[]>;
   readonly lives: readonly Life[];

@@ -3,8 +3,11 @@ import type { DoublingBackOff } from '../../fakes/pubsub.ts';
 import { minute } from '../basic/plan.ts';
 
 export const subscriptionName = 'exports';
-/** The client's flow control, scaled down from 1,000 messages. */
-export const flowControl = 160;
+/** The default limit of Google's client on unacked messages. */
+export const realFlowControl = 1_000;
+/** Most runs have this limit instead, so that a backlog beyond it is cheap. */
+export const scaledFlowControl = 160;
+export const defaultCallMs = 1_000;
 export const timeoutMs = 20_000;
 export const leaseMs = minute;
 /** The retry delay that a message with the behaviour `waits` asks for. */
@@ -17,7 +20,7 @@ export const terraformBackOff: DoublingBackOff = { minMs: 1_000, maxMs: 10 * min
  * once.
  *
  * - `healthy` ends at once. `waits` first asks for a retry delay.
- * - `slow` takes seconds. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
+ * - `slow` takes its `takesMs`. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
  * - `failsThenHangs` throws at its first attempt, so that it is known to fail before it hangs.
  * - `crashes` kills its process. `interrupted` takes three seconds, after which its process is killed.
  */
@@ -39,7 +42,7 @@ export interface Item {
   readonly behaviour: Behaviour;
   readonly stream?: string;
   readonly orderingKey?: string;
-  /** How long a `slow` message takes; a second by default. */
+  /** How long a `slow` message takes; `defaultCallMs` by default. */
   readonly takesMs?: number;
   /** How many calls of an `interrupted` message end in a kill. */
   readonly kills?: number;
@@ -51,10 +54,21 @@ export interface Batch {
 }
 
 export interface Setup {
-  readonly aim: 'backlog' | 'retries' | 'crashes' | 'standby' | 'busy' | 'interruptions';
+  readonly aim:
+    | 'backlog'
+    | 'sharing'
+    | 'retries'
+    | 'crashes'
+    | 'standby'
+    | 'busy'
+    | 'interruptions';
   readonly delivery: 'pull' | 'push';
   readonly concurrency: number;
+  /** The most unacked messages of a worker. A pull begins with a smaller window. */
+  readonly flowControl: number;
   readonly transaction: boolean;
+  /** How many transactions of handlers a worker's pool allows at once; by default any number. */
+  readonly connections?: number | undefined;
   /** With the option `retry`, failed messages are stored. Otherwise Pub/Sub redelivers them. */
   readonly storesRetries: boolean;
   readonly onPoison: 'block' | 'retry' | 'divert';
@@ -79,4 +93,10 @@ export interface Plan extends TroubledPlan {
   readonly setup: Setup;
   readonly items: readonly Item[];
   readonly outages: readonly DatabaseOutage[];
+  /** When a further worker starts, beside those of `skewsMs`. */
+  readonly joinsAtMs: readonly number[];
 }
+
+/** How many handler calls a worker can run at once. */
+export const slotsOf = ({ concurrency, transaction, connections = concurrency }: Setup): number =>
+  transaction ? Math.min(concurrency, connections) : concurrency;

@@ -2,7 +2,7 @@ import { calmBroker, calmCalls } from '../../engine/environment.ts';
 import { choicesOf } from '../../engine/fault-plan.ts';
 import { withDimensions } from './dimensions.ts';
 import { incidents, times } from './incidents.ts';
-import type { Plan } from './plan.ts';
+import { type Plan, scaledFlowControl } from './plan.ts';
 
 /** One incident, in a random setup and with a random selection of the dimensions. */
 export function planOf(seed: number): Plan {
@@ -12,6 +12,7 @@ export function planOf(seed: number): Plan {
     items,
     forMs,
     disasters = [],
+    joinsAtMs = [],
     workers = 1,
     ...setup
   } = pick(...incidents)(choicesOf(seed, 'incident'), delivery);
@@ -22,6 +23,7 @@ export function planOf(seed: number): Plan {
     items,
     disasters,
     outages: [],
+    joinsAtMs,
     calls: calmCalls,
     broker: calmBroker,
     handler: { fails: 0, slow: 0, slowMs: 0, killed: 0, frozen: 0 },
@@ -30,6 +32,7 @@ export function planOf(seed: number): Plan {
       aim: 'backlog',
       delivery,
       concurrency: pick(1, 2, 5, 20),
+      flowControl: scaledFlowControl,
       transaction: isBelow(0.3),
       storesRetries: true,
       onPoison: 'retry',

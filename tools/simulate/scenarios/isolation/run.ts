@@ -62,6 +62,8 @@ function createWorld(plan: Plan, isTold: boolean): World {
     doublingBackOff: plan.setup.doublingBackOff,
   });
   for (const place of plan.skewsMs.keys()) workers.push(startWorker(world, place));
+  for (const [index, atMs] of plan.joinsAtMs.entries())
+    time.at(startMs + atMs, () => workers.push(startWorker(world, plan.skewsMs.length + index)));
   return world;
 }
 
@@ -107,6 +109,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     plan,
     calls: world.calls,
     runs,
+    runsById: Map.groupBy(runs, ({ id }) => id),
     deliveries: Map.groupBy(broker.deliveries.map(sinceStart), ({ key }) => key),
     lives: world.workers.map(({ life }) => life),
     accepted: new Set(publishedTo('orders').map(keyOf)),

@@ -1,6 +1,8 @@
 import { recoveriesOf } from './crash-costs.ts';
 import { killsOf, meetsOutage, neverMs, runsOf, spanOf } from './history.ts';
+import { idlenessesOf, isOfNewWorker } from './idle-workers.ts';
 import type { Outcome } from './outcome.ts';
+import { realFlowControl, slotsOf } from './plan.ts';
 
 /** What the runs must bring about, so that the promises are not kept for lack of events. */
 export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
@@ -11,6 +13,12 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
     Number(outcome.plan.setup.maxDeliveryAttempts !== undefined && killsOf(outcome).length >= 5),
   'the only slot is shared with a backlog': ({ plan: { setup } }) =>
     Number(setup.concurrency === 1 && setup.aim === 'backlog'),
+  'a backlog exceeds the real flow control': ({ plan: { setup, items } }) =>
+    Number(setup.flowControl === realFlowControl && items.length > realFlowControl),
+  'a new worker is idle while streams wait for the connections of another': (outcome) =>
+    slotsOf(outcome.plan.setup) < outcome.plan.setup.concurrency
+      ? idlenessesOf(outcome).filter(isOfNewWorker).length
+      : 0,
   'a message starts again after its fifth crash': (outcome) =>
     recoveriesOf(outcome).filter(({ crashes }) => crashes === 5).length,
   'a worker with batches dies with a message that has not started': (outcome) =>

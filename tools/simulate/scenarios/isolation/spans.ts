@@ -36,3 +36,17 @@ export const uncoveredMs = ({ fromMs, untilMs }: Span, spans: readonly Span[]): 
 /** The times that both lists cover. */
 export const intersectionOf = (one: readonly Span[], other: readonly Span[]): Span[] =>
   coveredBy([...coveredBy(one), ...coveredBy(other)], 2);
+
+/** The times that the spans cover, and the breaks between them of up to `breakMs`. */
+export const bridged = (spans: readonly Span[], breakMs: number): Span[] =>
+  coveredBy(spans.map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + breakMs }))).map(
+    ({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs - breakMs }),
+  );
+
+/** The parts of `whole` that none of the spans covers. */
+export function without(whole: Span, spans: readonly Span[]): Span[] {
+  const covered = coveredBy(spans.filter((span) => overlap(span, whole)));
+  return [whole.fromMs, ...covered.map(({ untilMs }) => untilMs)]
+    .map((fromMs, index) => ({ fromMs, untilMs: covered[index]?.fromMs ?? whole.untilMs }))
+    .filter(({ fromMs, untilMs }) => fromMs < untilMs);
+}

@@ -2,7 +2,7 @@ import { type Checked, each } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { killsOf, lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
-import { flowControl, type Item } from './plan.ts';
+import type { Item } from './plan.ts';
 import { overlap, type Span } from './spans.ts';
 
 // Each exception here is a sentence of "Isolation" in `docs/guarantees.md`.
@@ -12,8 +12,8 @@ const storingMs = 2_000;
 
 /** A pull decides on a nack up to this long before it sends it. */
 const nackDelayMs = 1_000;
-/** 750 messages, scaled down with the flow control. */
-const mostKept = flowControl * 0.75;
+/** Of the flow control: 750 messages by default. */
+const keptShare = 0.75;
 
 /** How many messages a worker held at their last delivery attempt during this time. */
 function keptBy({ plan, deliveries }: Outcome, machine: Machine, span: Span): number {
@@ -38,6 +38,7 @@ function couldNotBeKept(outcome: Outcome, { id }: Item): boolean {
   const isClosed = (lifeOf(outcome, last.machine)?.closingAtMs ?? neverMs) <= last.end.atMs;
   const isPushed = outcome.plan.setup.delivery === 'push';
   const decidedFromMs = last.end.atMs - nackDelayMs;
+  const mostKept = keptShare * outcome.plan.setup.flowControl;
   const isFull = keptBy(outcome, last.machine, { ...held, fromMs: decidedFromMs }) >= mostKept;
   return (isKilled || isClosed || isPushed || isFull) && meetsOutage(outcome, held);
 }

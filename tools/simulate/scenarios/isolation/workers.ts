@@ -11,7 +11,7 @@ import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { databaseCallsOf } from './database-outage.ts';
 import { type Aborting, handlerOf } from './handler.ts';
 import type { Life } from './outcome.ts';
-import { flowControl, leaseMs, subscriptionName, timeoutMs } from './plan.ts';
+import { leaseMs, subscriptionName, timeoutMs } from './plan.ts';
 import type { World } from './run.ts';
 
 export interface Worker extends Placed {
@@ -23,8 +23,8 @@ export interface Worker extends Placed {
 export function startWorker(world: World, place: number): Worker {
   const { plan, workers, broker, documents, redis, queue, tell, sinceMs } = world;
   const { delivery, transaction, concurrency, onPoison, storesRetries } = plan.setup;
-  const { batch, withoutDatabase } = plan.setup;
-  const name = `${'AB'[place]}${workers.filter((one) => one.place === place).length + 1}`;
+  const { batch, withoutDatabase, flowControl, connections } = plan.setup;
+  const name = `${'ABC'[place]}${workers.filter((one) => one.place === place).length + 1}`;
   const machine = world.startMachine(name, 0);
   const life: Life = { machine, place, beganAtMs: sinceMs() };
   void machine.killed.then(() => Object.assign(life, { endedAtMs: sinceMs() }));
@@ -32,7 +32,8 @@ export function startWorker(world: World, place: number): Worker {
   const noted = (_: object, text: string) => tell(() => `${name}: ${text}`);
   const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
   const services = { documents, redis, broker, queue, publisher: broker.publisher, flowControl };
-  const host = hostOf(machine, { ...services, callDatabase: databaseCallsOf(world, machine) }, log);
+  const database = { connections, callDatabase: databaseCallsOf(world, machine) };
+  const host = hostOf(machine, { ...services, ...database }, log);
   const variables = delivery === 'push' ? { K_SERVICE: 'shop', TASK_QUEUES: queueName } : {};
   const toolkit = connectOn(host, { relay: false }, variables);
   const handleBatch = handlerOf(world, machine, place);

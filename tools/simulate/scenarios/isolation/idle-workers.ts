@@ -1,0 +1,83 @@
+import { type Checked, each } from '../../checks/guarantee.ts';
+import { minute } from '../basic/plan.ts';
+import { killsOf, neverMs, occupiedBy, outagesOf, runsOf, spanOf } from './history.ts';
+import type { Life, Outcome } from './outcome.ts';
+import { type Item, leaseMs, slotsOf } from './plan.ts';
+import { bridged, intersectionOf, type Span, without } from './spans.ts';
+
+// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+
+const boundMs = 15_000;
+/** A shorter break in the waiting, as between two turns, does not end it. */
+const breakMs = 1_000;
+
+/** A time in which a worker ran no handler, while streams waited for a slot of another worker. */
+export interface Idleness extends Span {
+  readonly life: Life;
+}
+
+/**
+ * From the turn of each message of a stream until its first call. A retry has a back-off instead.
+ * The message that starts a stream waits on the worker that has received it, like one without a stream.
+ */
+function waitsOfStream(outcome: Outcome, items: readonly Item[]): Span[] {
+  let turnAtMs = neverMs;
+  return items.flatMap((item) => {
+    const runs = runsOf(outcome, item);
+    const fromMs = Math.max(turnAtMs, item.atMs);
+    const done = runs.find(({ result }) => result === 'done');
+    turnAtMs = done ? spanOf(outcome, done.call).untilMs : neverMs;
+    const untilMs = runs[0] ? spanOf(outcome, runs[0].call).fromMs : fromMs;
+    return untilMs > fromMs ? [{ fromMs, untilMs }] : [];
+  });
+}
+
+function waitsOfStreams(outcome: Outcome): Span[] {
+  const numbered = outcome.plan.items.filter(({ stream }) => stream !== undefined);
+  const streams = Map.groupBy(numbered, ({ stream }) => stream);
+  return [...streams.values()].flatMap((items) => waitsOfStream(outcome, items));
+}
+
+/** A stream may then wait for the database or for a lease, which no worker can shorten. */
+const excusedIn = (outcome: Outcome): Span[] => [
+  ...outagesOf(outcome).map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + leaseMs })),
+  ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
+];
+
+/** The platform chooses the instance that gets a push, so only pull workers can look for work. */
+export function idlenessesOf(outcome: Outcome): Idleness[] {
+  const { plan, calls, lives } = outcome;
+  if (plan.setup.delivery === 'push' || lives.length < 2) return [];
+  const waits = waitsOfStreams(outcome);
+  return lives.flatMap((life) => {
+    const { machine, readyAtMs = neverMs, closingAtMs, endedAtMs } = life;
+    const own = calls.filter((call) => call.machine === machine);
+    const others = calls.filter((call) => call.machine !== machine);
+    const crowded = intersectionOf(waits, occupiedBy(outcome, others, slotsOf(plan.setup)));
+    const open = { fromMs: readyAtMs, untilMs: closingAtMs ?? endedAtMs ?? neverMs };
+    if (open.fromMs >= open.untilMs) return [];
+    const busy = [...own.map((call) => spanOf(outcome, call)), ...excusedIn(outcome)];
+    return intersectionOf(bridged(crowded, breakMs), without(open, busy)).map((span) => ({
+      ...span,
+      life,
+    }));
+  });
+}
+
+/** Whether the time for the worker to start work ends within its first minute. */
+export const isOfNewWorker = ({ life, fromMs }: Idleness): boolean =>
+  fromMs + boundMs <= life.beganAtMs + minute;
+
+const checkAll = (idlenesses: readonly Idleness[]): Checked =>
+  each(
+    idlenesses,
+    ({ life, fromMs, untilMs }) =>
+      untilMs - fromMs > boundMs &&
+      `${life.machine.name} was idle for ${untilMs - fromMs} ms from ${fromMs} ms, while streams waited for a slot`,
+  );
+
+export const checkNewWorkers = (outcome: Outcome): Checked =>
+  checkAll(idlenessesOf(outcome).filter(isOfNewWorker));
+
+export const checkRunningWorkers = (outcome: Outcome): Checked =>
+  checkAll(idlenessesOf(outcome).filter((one) => !isOfNewWorker(one)));
