@@ -1,9 +1,10 @@
-import { type Checked, each } from '../../checks/guarantee.ts';
+import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
+import type { Machine } from '../../engine/machine.ts';
 import { minute } from '../basic/plan.ts';
 import { killsOf, neverMs, occupiedBy, outagesOf, runsOf, spanOf } from './history.ts';
 import type { Life, Outcome } from './outcome.ts';
-import { type Item, leaseMs, slotsOf } from './plan.ts';
-import { bridged, intersectionOf, type Span, without } from './spans.ts';
+import { leaseMs, slotsOf } from './plan.ts';
+import { bridged, coveredBy, intersectionOf, type Span, without } from './spans.ts';
 
 // Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
 
@@ -16,26 +17,37 @@ export interface Idleness extends Span {
   readonly life: Life;
 }
 
+/** The wait of a stream for its next call. */
+interface StreamWait extends Span {
+  /** Where its last call ran. */
+  readonly machine: Machine;
+}
+
 /**
  * From the turn of each message of a stream until its first call. A retry has a back-off instead.
  * The message that starts a stream waits on the worker that has received it, like one without a stream.
  */
-function waitsOfStream(outcome: Outcome, items: readonly Item[]): Span[] {
-  let turnAtMs = neverMs;
-  return items.flatMap((item) => {
-    const runs = runsOf(outcome, item);
-    const fromMs = Math.max(turnAtMs, item.atMs);
-    const done = runs.find(({ result }) => result === 'done');
-    turnAtMs = done ? spanOf(outcome, done.call).untilMs : neverMs;
-    const untilMs = runs[0] ? spanOf(outcome, runs[0].call).fromMs : fromMs;
-    return untilMs > fromMs ? [{ fromMs, untilMs }] : [];
+function waitsOf(outcome: Outcome): StreamWait[] {
+  const numbered = outcome.plan.items.filter(({ stream }) => stream !== undefined);
+  const streams = Map.groupBy(numbered, ({ stream }) => stream);
+  return [...streams.values()].flatMap(pairsOf).flatMap(([before, item]) => {
+    const done = runsOf(outcome, before).find(({ result }) => result === 'done');
+    const [first] = runsOf(outcome, item);
+    if (!done || !first) return [];
+    const fromMs = Math.max(spanOf(outcome, done.call).untilMs, item.atMs);
+    const untilMs = spanOf(outcome, first.call).fromMs;
+    return fromMs < untilMs ? [{ fromMs, untilMs, machine: done.call.machine }] : [];
   });
 }
 
-function waitsOfStreams(outcome: Outcome): Span[] {
-  const numbered = outcome.plan.items.filter(({ stream }) => stream !== undefined);
-  const streams = Map.groupBy(numbered, ({ stream }) => stream);
-  return [...streams.values()].flatMap((items) => waitsOfStream(outcome, items));
+/**
+ * The times at which a worker could spare a stream. If its streams share connections or batch calls,
+ * it keeps one more than it has of those.
+ */
+function surplusOf({ plan: { setup } }: Outcome, waits: readonly StreamWait[]): Span[] {
+  const keepsOneMore = setup.batch !== undefined || slotsOf(setup) < setup.concurrency;
+  const byWorker = Map.groupBy(waits, ({ machine }) => machine);
+  return [...byWorker.values()].flatMap((own) => coveredBy(own, keepsOneMore ? 2 : 1));
 }
 
 /** A stream may then wait for the database or for a lease, which no worker can shorten. */
@@ -48,12 +60,12 @@ const excusedIn = (outcome: Outcome): Span[] => [
 export function idlenessesOf(outcome: Outcome): Idleness[] {
   const { plan, calls, lives } = outcome;
   if (plan.setup.delivery === 'push' || lives.length < 2) return [];
-  const waits = waitsOfStreams(outcome);
+  const surplus = surplusOf(outcome, waitsOf(outcome));
   return lives.flatMap((life) => {
     const { machine, readyAtMs = neverMs, closingAtMs, endedAtMs } = life;
     const own = calls.filter((call) => call.machine === machine);
     const others = calls.filter((call) => call.machine !== machine);
-    const crowded = intersectionOf(waits, occupiedBy(outcome, others, slotsOf(plan.setup)));
+    const crowded = intersectionOf(surplus, occupiedBy(outcome, others, slotsOf(plan.setup)));
     const open = { fromMs: readyAtMs, untilMs: closingAtMs ?? endedAtMs ?? neverMs };
     if (open.fromMs >= open.untilMs) return [];
     const busy = [...own.map((call) => spanOf(outcome, call)), ...excusedIn(outcome)];

@@ -76,7 +76,7 @@ function sharing(choices: Choices): Incident {
   const { pick, below, isBelow } = choices;
   const { flowControl, length } = backlogSize(choices);
   const slots = pick(1, 2, 4);
-  const streams = slots + pick(1, 2, 8);
+  const streams = slots + pick(1, 2, 3, 8);
   // By then, the workers are no longer new.
   const atMs = pick(5_000, 5_000, 70_000);
   const workers = pick(1, 1, 1, 2);
