@@ -45,6 +45,8 @@ type Asked = {
   readonly selected?: readonly string[];
 };
 type Found = { readonly id: string; readonly kept: Kept };
+/** `key`: its values in the order of a query. */
+type Keyed = Found & { readonly key: unknown[] };
 
 /** An error as the client throws it. */
 const coded = (code: number, text: string) =>
@@ -109,7 +111,7 @@ export function createDocuments(nowMs: () => number): Documents {
     get,
     find(asked) {
       const { conditions, orders, from, to, most, selected } = asked;
-      const found: (Found & { readonly key: unknown[] })[] = [];
+      const found: Keyed[] = [];
       collections.get(asked.collection)?.forEach((kept, id) => {
         for (const condition of conditions)
           if (!fits(valueAt(id, kept.fields, condition.field), condition)) return;
@@ -117,8 +119,7 @@ export function createDocuments(nowMs: () => number): Documents {
         if (!key.includes(undefined)) found.push({ id, kept, key: [...key, id] });
       });
       if (found.length === 0) return found;
-      const inOrder = found.toSorted((a, b) => comparedAll(a.key, b.key));
-      const within = inOrder.filter(({ key }) => {
+      const within = found.filter(({ key }) => {
         const begins = from ? comparedAll(key.slice(0, from.values.length), from.values) : 1;
         const ends = to ? comparedAll(key.slice(0, to.values.length), to.values) : -1;
         return (
@@ -126,7 +127,12 @@ export function createDocuments(nowMs: () => number): Documents {
           (ends < 0 || (ends === 0 && to?.isInclusive))
         );
       });
-      return (asked.isDescending ? within.toReversed() : within)
+      const direction = asked.isDescending ? -1 : 1;
+      const order = (a: Keyed, b: Keyed) => direction * comparedAll(a.key, b.key);
+      // A listener asks for its one document again after each commit.
+      const isFirstEnough = most === 1 && within.length > 0;
+      return (isFirstEnough ? [within.reduce((a, b) => (order(a, b) < 0 ? a : b))] : within)
+        .toSorted(order)
         .slice(0, most)
         .map(({ id, kept }) => ({
           id,
