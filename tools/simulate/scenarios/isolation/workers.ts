@@ -3,6 +3,7 @@ import type { Log } from '../../../../src/shared/core/ports.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
+import type { Receiver } from '../../fakes/pubsub.ts';
 import { connectOn } from '../../toolkit/connect.ts';
 import { hostOf } from '../../toolkit/ports.ts';
 import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
@@ -18,6 +19,26 @@ export interface Worker extends Placed {
   readonly life: Life;
   /** Posts to its receiver. @returns the status */
   request(body: string, headers?: object): Promise<number>;
+}
+
+/** Longer than a push is in transit to its machine. */
+const transitMs = 12;
+
+interface PushServer extends Pick<Receiver, 'receive'> {
+  /** Resolves once every push so far has its answer, as when an HTTP server closes. */
+  drained(): Promise<unknown>;
+}
+
+function pushServerOf(receive: Receiver['receive']): PushServer {
+  const answers: Promise<void>[] = [];
+  return {
+    receive(message, answer) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      answers.push(promise);
+      receive(message, (kind, reason) => resolve(answer(kind, reason)));
+    },
+    drained: () => Promise.all(answers),
+  };
 }
 
 export function startWorker(world: World, place: number): Worker {
@@ -64,7 +85,8 @@ export function startWorker(world: World, place: number): Worker {
   });
   void started.then(() => Object.assign(life, { readyAtMs: sinceMs() }));
   const { request, receive } = directReceiver(subscriptionName, started);
-  const endpoint = { machine, maxMessages: flowControl / 2, receive };
+  const server = pushServerOf(receive);
+  const endpoint = { machine, maxMessages: flowControl / 2, receive: server.receive };
   const stopPushes = delivery === 'push' ? broker.attach(path, endpoint) : undefined;
   return {
     machine,
@@ -78,7 +100,8 @@ export function startWorker(world: World, place: number): Worker {
       stopPushes?.();
       await toolkit.close();
       // The last answers leave the process before it exits.
-      await pause(machine.system.clock, 0);
+      await pause(machine.system.clock, stopPushes ? transitMs : 0);
+      await server.drained();
       tell(() => `${name} exits`);
       machine.exit();
     },
