@@ -103,10 +103,12 @@ function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span):
   const batchesAhead = outcome.calls.filter(
     ({ ids, beganAtMs }) => ids.length > 1 && beganAtMs >= fromMs && beganAtMs < untilMs,
   ).length;
+  // The retry of a hanging stream may begin while its backlog is still being parked.
+  const hangingTurns = items.some(isInBacklog) ? 2 : 1;
   return (
     boundMs +
     backlogWaitMs(outcome.plan) +
-    (isOnlySlot && hangs ? (1 + handovers + batchesAhead) * timeoutMs : 0) +
+    (isOnlySlot && hangs ? (hangingTurns + handovers + batchesAhead) * timeoutMs : 0) +
     leases * leaseMs
   );
 }
