@@ -1,9 +1,14 @@
+import { neverMs, occupiedBy } from './history.ts';
+import type { Outcome } from './outcome.ts';
 import { defaultCallMs, type Item, type Plan, type Setup, slotsOf } from './plan.ts';
+import type { Span } from './spans.ts';
 
 // Each term here is a sentence of "Isolation" in `docs/guarantees.md`.
 
 /** A pull settles at least 200 messages a second, or parks them. */
 const settlingMs = 5;
+/** A pulled message may need a slot for one read before it is parked. */
+const readMs = 15;
 /** The calls that park a pushed message in its slot, at the simulator's latency. */
 const parkingMs = 60;
 /** A stream gives up its slot after this time, once its current handler call has ended. */
@@ -24,6 +29,12 @@ function roundsOf(setup: Setup, streams: number, length: number): number {
   return doublings + Math.ceil(length / flowControl);
 }
 
+function msPerMessage({ delivery, concurrency }: Setup, streams: number): number {
+  if (delivery === 'push') return parkingMs / Math.max(concurrency - 1, 1);
+  const freeSlots = concurrency - streams;
+  return freeSlots > 0 ? Math.max(settlingMs, readMs / freeSlots) : settlingMs;
+}
+
 /** How much longer a healthy message may wait because streams have a backlog. */
 export function backlogWaitMs({ items, setup }: Plan): number {
   const backlog = items.filter(isInBacklog);
@@ -31,7 +42,29 @@ export function backlogWaitMs({ items, setup }: Plan): number {
   const streams = new Set(backlog.map(({ stream }) => stream)).size;
   const callMs = Math.max(...backlog.map(({ takesMs = defaultCallMs }) => takesMs));
   const roundMs = Math.ceil(streams / slotsOf(setup)) * (turnMs + callMs);
-  const eachMs =
-    setup.delivery === 'push' ? parkingMs / Math.max(setup.concurrency - 1, 1) : settlingMs;
-  return backlog.length * eachMs + roundsOf(setup, streams, backlog.length) * roundMs;
+  return (
+    backlog.length * msPerMessage(setup, streams) +
+    roundsOf(setup, streams, backlog.length) * roundMs
+  );
+}
+
+/**
+ * A backlog that is spread over many streams brings a worker only one or two messages of each. These
+ * need not wait for their streams, so they are first attempts like messages without a stream.
+ * @returns the times at which they occupy every slot of a worker
+ */
+export function behindSpreadBacklog(outcome: Outcome): Span[] {
+  const { plan, calls, deliveries } = outcome;
+  const streams = Map.groupBy(plan.items.filter(isInBacklog), ({ stream }) => stream);
+  if (streams.size < 2) return [];
+  const arrivalOf = (item?: Item) => (item && deliveries.get(item.id)?.[0]?.beganAtMs) ?? neverMs;
+  const nextButOneAtMs = new Map(
+    [...streams.values()].flatMap((items) =>
+      items.map(({ id }, index) => [id, arrivalOf(items[index + 2])] as const),
+    ),
+  );
+  const spread = calls.filter(({ ids, beganAtMs }) =>
+    ids.every((id) => (nextButOneAtMs.get(id) ?? 0) > beganAtMs),
+  );
+  return occupiedBy(outcome, spread, slotsOf(plan.setup));
 }

@@ -1,6 +1,6 @@
 import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
-import { backlogWaitMs, isInBacklog } from './backlog-waits.ts';
+import { backlogWaitMs, behindSpreadBacklog, isInBacklog } from './backlog-waits.ts';
 import {
   hadDelivery,
   killsOf,
@@ -129,7 +129,11 @@ const isHitByOutage = (outcome: Outcome, { atMs }: Item, { fromMs, untilMs }: Sp
 
 export function checkHealthyWaits(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
-  const busy = [...behindFirstAttempts(outcome), ...behindUnknownRetries(outcome)];
+  const busy = [
+    ...behindFirstAttempts(outcome),
+    ...behindUnknownRetries(outcome),
+    ...behindSpreadBacklog(outcome),
+  ];
   const failing = new Set(
     outcome.runs.filter(({ result }) => result === 'failed').map(({ id }) => id),
   );
