@@ -125,3 +125,38 @@ export const workerAddedToBacklog: Plan = {
   items: backlog(12, 1_200, 400),
   setup: { ...withoutPolicy, aim: 'sharing', concurrency: 100, transaction: true, connections: 3 },
 };
+
+/** After the outage, early messages that were stored as retries must not wait in the only slot. */
+export const storedEarlyMessages: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_291,
+  troubledMs: 120_000,
+  items: [
+    { id: 'a0', atMs: 5_000, behaviour: 'hangs', stream: 'a0' },
+    ...backlog(1, 1_291, 1_000),
+    ...healthy(1_000),
+  ],
+  disasters: [{ kind: 'restart', place: 0, atMs: 7_628, forMs: 4 }],
+  outages: [{ atMs: 7_003, forMs: 58_221, failsAfterMs: 0 }],
+  setup: {
+    ...underPolicy,
+    aim: 'backlog',
+    flowControl: 1_000,
+    concurrency: 1,
+    storesRetries: true,
+    withoutDatabase: 'open',
+    doublingBackOff,
+  },
+};
+
+/** A quick commit adds a ticket, with which a retry competes for the only connection. */
+export const retriesOnOneConnection: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_355,
+  troubledMs: 120_000,
+  items: [
+    ...times(12, (n): Item => ({ id: `f${n}`, atMs: 5_000, behaviour: 'failsThenHangs' })),
+    ...healthy(100).map((item) => ({ ...item, atMs: item.atMs + 25_000 })),
+  ],
+  setup: { ...withoutPolicy, aim: 'retries', concurrency: 5, transaction: true, connections: 1 },
+};

@@ -11,6 +11,8 @@ import {
   oneSlotAndLongBacklog,
   oneSlotAndQuickHandler,
   replacementsInOutage,
+  retriesOnOneConnection,
+  storedEarlyMessages,
   workerAddedToBacklog,
 } from '../support/isolation-plans.ts';
 
@@ -18,7 +20,7 @@ const deadLetter = [
   'makes a dead letter that no handler was given',
   checkUnseenDeadLetters,
 ] as const;
-const longWait = ['lets a healthy message wait for the backlog', checkHealthyWaits] as const;
+const longWait = ['lets a healthy message wait too long', checkHealthyWaits] as const;
 const idleWorker = ['leaves the new worker idle', checkNewWorkers] as const;
 
 describe.for([
@@ -27,6 +29,8 @@ describe.for([
   ['replaced workers in a database outage', replacementsInOutage, deadLetter],
   ['one slot and a quick handler', oneSlotAndQuickHandler, longWait],
   ['one slot and a long backlog', oneSlotAndLongBacklog, longWait],
+  ['hanging retries on one connection', retriesOnOneConnection, longWait],
+  ['early messages that were stored in an outage', storedEarlyMessages, deadLetter],
   ['a worker that is added to a backlog', workerAddedToBacklog, idleWorker],
 ] as const)('with %s', ([, plan, [fault, checkFault]]) => {
   test('every guarantee of isolation holds', async () => {
