@@ -18,13 +18,15 @@ export const isInBacklog = ({ behaviour, stream }: Item): boolean =>
   behaviour === 'slow' && stream !== undefined;
 
 /**
- * How often every busy stream may have a turn before a message behind them starts. While they occupy
- * every slot, the window doubles once in each round, and then one window is parked in each.
+ * How often every busy stream may have a turn before a message behind them starts. The backlog of a
+ * batch handler queues for slots, so the window doubles once in each round, and then one window is
+ * parked in each.
  */
 function roundsOf(setup: Setup, streams: number, length: number): number {
   const { concurrency, flowControl } = setup;
   if (streams < slotsOf(setup)) return 0;
   if (streams < concurrency) return 1;
+  if (!setup.batch) return 2;
   const doublings = Math.ceil(Math.log2(flowControl / (2 * concurrency + 4)));
   return doublings + Math.ceil(length / flowControl);
 }

@@ -10,11 +10,15 @@ import type { Outcome } from './outcome.ts';
 export function checkKeptDeliveries(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
   const isCharged = setup.delivery === 'pull' && setup.maxDeliveryAttempts !== undefined;
+  // A message that was claimed just before an outage can be nacked once.
+  const mayBeClaimed = (atMs: number, attempt: number) =>
+    attempt !== setup.maxDeliveryAttempts && !meetsOutage(outcome, { fromMs: atMs, untilMs: atMs });
   const ended = items
     .filter(({ stream, orderingKey }) => isCharged && !stream && !orderingKey)
     .flatMap((item) =>
-      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, end }) =>
+      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, beganAtMs, end }, index) =>
         end &&
+        !mayBeClaimed(beganAtMs, index + 1) &&
         end.atMs < (lifeOf(outcome, machine)?.closingAtMs ?? neverMs) &&
         meetsOutage(outcome, { fromMs: end.atMs, untilMs: end.atMs })
           ? [{ item, ...end }]
