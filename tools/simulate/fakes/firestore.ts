@@ -279,12 +279,19 @@ export function documentsClient(
     onNext: (result: T) => void,
   ) => {
     let last: string | undefined;
+    let [sent, received] = [0, 0];
     const look = () => {
       const result = get();
       const seen = versionOf(result);
       if (seen === last) return;
       last = seen;
-      here(() => onNext(result));
+      const number = ++sent;
+      here(() => {
+        // Firestore may skip a snapshot, but never reports an older one after a newer one.
+        if (number < received) return;
+        received = number;
+        onNext(result);
+      });
     };
     const end = documents.onCommit(collection, look);
     look();
