@@ -4,6 +4,8 @@ import type { StreamPosition } from '../store.ts';
 
 /** What a process has seen of a stream while it has deliveries or runs of that stream. */
 export interface StreamActivity {
+  /** Set while a delivery that has been parked looks for the stream's parked head. */
+  isHeadBeingRead?: boolean;
   /** @param last the stream's last completed position, as a read or a commit has shown it */
   noteCursor(last: StreamPosition): void;
   /** The position's distance from the cursor, if the cursor is known. */
