@@ -1,6 +1,7 @@
 import { expect } from 'vitest';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import { endOfTimeMs } from '../../../src/shared/core/time.ts';
 import type { Steps } from '../../../src/shared/fifo/store.ts';
 import type { Process, Timeline } from './timeline.ts';
 import { format, type Transcript } from './transcript.ts';
@@ -140,6 +141,8 @@ export function recordingStore(
       result.catch(() => {});
       return requested(text, () => result);
     }
+    // A new worker's search for waiting streams is not part of a message's path, and finds nothing here.
+    if (path === 'cursors.due' && args[1] === endOfTimeMs) return [];
     if (returnsList.test(path)) return listed(text, () => method(...args));
     const send = path.endsWith('.transact') ? transact : writesResult.test(path) && put;
     return requested(text, () => (send ? send(method, args) : method(...args)));
