@@ -146,8 +146,6 @@ export interface FifoStore extends RecordStore<Cursor> {
    * subscription queries it twice an hour.
    */
   readonly pollsWatches?: boolean | undefined;
-  /** Whether `watchParked` reports a newly parked message at once, and not with its next poll. */
-  readonly reportsParkedAtOnce?: boolean | undefined;
   /**
    * Ends the transaction whose row lock holds a stream, if there is one.
    * @returns why that is not possible, if so

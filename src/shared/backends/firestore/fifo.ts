@@ -212,7 +212,6 @@ export function firestoreCompleteFifoStore(
     waiting: (consumer, stream) =>
       withStoreErrors(async () => (await ofStream(consumer, stream).count().get()).data().count),
     pollsWatches: listeners.pollsWatches,
-    reportsParkedAtOnce: true,
     watchParked: (consumer, onChange, onError) =>
       listeners.watch(consumer, (isAnyParked = false) => onChange(isAnyParked), onError),
     blockedStreams: (consumer) =>
