@@ -137,11 +137,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const takeRetryShare = async (pool: Semaphore, timeoutMs?: number) => {
     const share = retryShareOf(pool);
     if (!(await waitIn((grant) => share.acquire(refusals, grant), timeoutMs))) return undefined;
-    let isHeld = true;
-    return (): void => {
-      if (isHeld) share.release();
-      isHeld = false;
-    };
+    return withRetryPause(pool, clock, share.release);
   };
 
   const waitForTurn = (slot: Slot, isRepeated: boolean) =>
@@ -315,7 +311,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       const endRetry = isRetry ? await takeRetryShare(pool, maxWaitMs) : undefined;
       if (isRetry && !endRetry) return undefined;
       if (await waitIn((grant) => ticketsOf(pool).acquire(refusals, grant), maxWaitMs))
-        return grantedTicket(pool, clock, endRetry && withRetryPause(pool, clock, endRetry));
+        return grantedTicket(pool, clock, endRetry);
       endRetry?.();
       return undefined;
     },
