@@ -164,7 +164,10 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
           return !isStopped && !thaws.some((thawMs) => thawMs - startMs > atMs);
         }),
         ({ machine, tookMs }) =>
-          tookMs === undefined && `close of ${machine.name} had not resolved when it was killed`,
+          // The run can end before the grace period does.
+          tookMs === undefined &&
+          !machine.isAlive() &&
+          `close of ${machine.name} had not resolved when it was killed`,
       ),
   },
   {

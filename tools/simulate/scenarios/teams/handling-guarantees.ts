@@ -85,7 +85,9 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
  * Whether a call went wrong with which a process writes a failure to the cursor. A failure that the
  * store does not take is no attempt.
  */
-function mayBeUnrecorded({ machine, beganAtMs }: Run, next: Run): boolean {
+function mayBeUnrecorded({ machine, beganAtMs, signal }: Run, next: Run): boolean {
+  // A handler that a shutdown has aborted uses no attempt.
+  if (signal.aborted && /the pull is closing/.test(String(signal.reason))) return true;
   // A frozen process may have lost its lease.
   if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs))
     return true;
