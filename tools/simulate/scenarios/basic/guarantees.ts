@@ -299,14 +299,20 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             [machine, run.machine].some(
               (one) => one && (released.includes(one) || runsVersion030(one)),
             );
-          return { ...run, before, mayBeEqual: isRepeated || isUnclaimed };
+          // Such a transaction also overtakes a claim whose handler has not begun, and gets its next revision.
+          const isOvertaken =
+            setup.transaction &&
+            run.fence === before - 1 &&
+            machine !== undefined &&
+            released.includes(machine);
+          return { ...run, before, isExcused: isRepeated || isUnclaimed || isOvertaken };
         }),
       );
       return each(
         pairs,
-        ({ key, fence = 0, before, mayBeEqual }) =>
+        ({ key, fence = 0, before, isExcused }) =>
           fence <= before &&
-          !mayBeEqual &&
+          !isExcused &&
           !isAnew(fence) &&
           !isOfReleased(fence) &&
           `${key} ran with the fence ${fence} after ${before}`,
