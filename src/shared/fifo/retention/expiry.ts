@@ -13,7 +13,7 @@ import { withLedger } from '../../outbox/decide-source.ts';
 import type { CompleteStreamStore } from '../../outbox/store.ts';
 import { type Cursor, cursorKeyOf, originOf } from '../cursor.ts';
 import { fifoOptions } from '../options.ts';
-import type { FifoStore } from '../store.ts';
+import type { CompleteFifoStore } from '../store.ts';
 import { asideNameOf, originPrefixOf, publishedNameOf } from '../stream-names.ts';
 import {
   type ExpiryRecord,
@@ -38,7 +38,7 @@ export const cursorExpiryOf = (consumer: string) =>
 type ExpiryStore<Transaction> = {
   readonly streamRecords: StreamRecords<Transaction>;
   readonly streams: CompleteStreamStore<Transaction>;
-  readonly cursors: FifoStore;
+  readonly cursors: CompleteFifoStore;
   readonly relayLeases: CoordinationStore;
 };
 
@@ -136,6 +136,13 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     return false;
   };
 
+  /** A sweep moves a further origin's messages from the stream's own name, and needs the cursor then. */
+  const hasMisplaced = async (consumer: string, name: string, epoch: number): Promise<boolean> => {
+    const stream = publishedNameOf(name);
+    if (stream === name) return false;
+    return (await parked.lowestFrom({ consumer, stream, epoch, seq: 0 }))?.epoch === epoch;
+  };
+
   const hasCursorEnded = async (
     consumer: string,
     stream: string,
@@ -156,6 +163,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     ]);
     // Protection: a cursor does not expire while a further origin has parked messages.
     if (await hasParkedOrigin(consumer, stream)) return false;
+    if (await hasMisplaced(consumer, stream, record.epoch)) return false;
     // Protection: a cursor with parked messages does not expire.
     return !lowest && !aside && furtherOrigins.length === 0;
   };
