@@ -54,6 +54,8 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   /** The records whose last run here has failed. */
   const failed = new BoundedCache<string, true>(mostRemembered);
   let steppedDownAtMs = Number.NEGATIVE_INFINITY;
+  /** The due time of the last record that this process has stored. */
+  let storedDueAtMs = 0;
   let history: RankHistory = { untilMs: 0 };
 
   const canServe = () => phase !== 'stopped' && runner.mayBegin() && !isRestricted();
@@ -95,6 +97,8 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
       owning = undefined;
       const checkRank = () => checkRankOf(seen.rank, history, clock.monotonicMs());
       standby = startStandbyChecks(records, checkRank, help);
+      // The next owner may have died without leaving the roster.
+      if (storedDueAtMs > clock.nowMs()) standby.expect(storedDueAtMs);
     }
   };
 
@@ -144,7 +148,11 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     busy,
     caughtUp,
     worked,
-    expect: (dueAtMs: number) => standby?.expect(dueAtMs),
+
+    expect(dueAtMs: number): void {
+      storedDueAtMs = dueAtMs;
+      standby?.expect(dueAtMs);
+    },
 
     /** An owner steps down when a record fails twice, because the fault may be in its process. */
     ran(id: string, hasFailed: boolean): void {
