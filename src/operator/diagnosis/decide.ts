@@ -4,7 +4,7 @@ import { dueOf } from '../../shared/core/due.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { QueueState, Stored } from '../../shared/core/ports.ts';
-import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { type DedupRecord, reopeningOf } from '../../shared/dedup/decide.ts';
 import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../../shared/dedup/retrying.ts';
 import { becameDeadLetter, isActive } from '../../shared/delay/decide.ts';
 import { retryNowRefusalOf } from '../../shared/failures/retries/decide-now.ts';
@@ -429,6 +429,18 @@ function isForwarded({ entry, counter, consumerTopics = [] }: StreamFacts): bool
   return consumerTopics.every((own) => own !== '' && shortName(own) !== shortName(topic));
 }
 
+/** Whether the message of an open dead letter is under way again: in its retry, as a copy, or in a replay. */
+function runsAgain(letter: LetterFacts, run: Stored<DedupRecord> | undefined): boolean {
+  if (!run || isGivenUp(run.record)) return false;
+  const { record, writtenAtMs, nowMs } = run;
+  if (letter.state === 'retrying') return record.state === 'running';
+  if (letter.reason === 'conflict' || record.state === 'done') return false;
+  if (record.state === 'running' && writtenAtMs + record.leaseMs > nowMs) return true;
+  // The message was handled after its failure, and a replay has reopened its key since.
+  const reopening = reopeningOf(record);
+  return Boolean(reopening?.wasDone) && letter.deadAtMs < (reopening?.atMs ?? 0);
+}
+
 /** The consumer's records take precedence over the publisher's. */
 function ofMessage(facts: MessageFacts): Finding {
   const { place, cursor, run, letter, parked, stream, coveringReplay: replay, nowMs } = facts;
@@ -438,7 +450,7 @@ function ofMessage(facts: MessageFacts): Finding {
   const isDead = run !== undefined && isGivenUp(run.record);
   const isRunning = run?.record.state === 'running' && !isDead;
   if (facts.isLetterOutdated) return { cause: 'done', level: 'ok', hasOutdatedLetter: true };
-  if (letter && letter.state !== 'closed' && !(letter.state === 'retrying' && isRunning))
+  if (letter && letter.state !== 'closed' && !runsAgain(letter, run))
     return ofLetter(letter, nowMs);
   if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
   const diverted = ofDiverted(facts);

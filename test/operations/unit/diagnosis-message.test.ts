@@ -78,6 +78,24 @@ describe('the diagnosis of a message', () => {
   test.each<[string, Partial<MessageFacts>, string, object?]>([
     ['published, and not delivered', {}, 'undelivered waiting'],
     [
+      'a dead letter whose later copy runs',
+      { letter, ...running({}) },
+      'handler-hung problem restart',
+    ],
+    [
+      'a dead letter whose later copy has crashed',
+      { letter, ...running({ leaseMs: 1 }) },
+      'dead-letter problem retry',
+    ],
+    [
+      'a dead letter that was handled before the current replay',
+      {
+        letter,
+        ...failed({ retrying, replay: { atMs: 5, untilMs: 5, seenMs: 1_900, wasDone: true } }),
+      },
+      'handler-failed problem retry',
+    ],
+    [
       'not published',
       { entry: { state: 'pending', attempts: 0, nextAttemptAtMs: 7, writtenAtMs: 1 } },
       'unpublished problem relay',
