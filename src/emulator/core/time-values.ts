@@ -20,11 +20,11 @@ function shown(value: unknown): string {
   return value instanceof Date ? 'a Date' : 'an object';
 }
 
-/** The ms that `advance` adds to a clock. @throws Error */
-export function stepMsOf(step: unknown, nowMs: number): number {
+/** The ms that `advance` adds to a clock; `Infinity` runs every timer. @throws Error */
+export function stepMsOf(step: unknown): number {
   const stepMs = addedMsOf(step);
-  if (nowMs + stepMs < Number.POSITIVE_INFINITY) return stepMs;
-  throw new Error(`advance: the step is ${shown(step)}; it must be a finite number of ms`);
+  if (!Number.isNaN(stepMs)) return stepMs;
+  throw new Error(`advance: the step is ${shown(step)}; it must be a number of ms`);
 }
 
 /**

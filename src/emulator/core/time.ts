@@ -206,7 +206,7 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
   };
   const outside = new Set<Parameters<ManualTime['waitFor']>[0]>();
   const advance = async (ms: number) => {
-    const stepMs = stepMsOf(ms, steadyMs);
+    const stepMs = stepMsOf(ms);
     if (stepMs < 0) warnOfStepBack();
     const untilMs = steadyMs + stepMs;
     const waits = [...outside].map((begin) => begin());
@@ -216,7 +216,7 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     const runTimers = async () => {
       for (
         let atMs = timers.nextAtMs();
-        atMs !== undefined && atMs <= untilMs;
+        atMs !== undefined && atMs <= Math.min(untilMs, Number.MAX_VALUE);
         atMs = timers.nextAtMs()
       ) {
         steadyMs = Math.max(steadyMs, atMs);
@@ -227,7 +227,7 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     await waitForWork();
     await waitForOutside('start');
     await runTimers();
-    steadyMs = Math.max(steadyMs, untilMs);
+    if (Number.isFinite(untilMs)) steadyMs = Math.max(steadyMs, untilMs);
     await waitForOutside('end');
     await runTimers();
   };

@@ -36,16 +36,23 @@ test.each([
   ['3600000', '"3600000"'],
   [undefined, 'undefined'],
   [Number.NaN, 'NaN'],
-  [Number.POSITIVE_INFINITY, 'Infinity'],
   [new Date(march), 'a Date'],
   [1n, '1n'],
 ])('the step %o is refused, and the clock stays usable', async (step, shown) => {
   const time = manualTime(march);
   await expect(time.advance(step as number)).rejects.toThrow(
-    `advance: the step is ${shown}; it must be a finite number of ms`,
+    `advance: the step is ${shown}; it must be a number of ms`,
   );
   await time.advance({ valueOf: () => hourMs } as number);
   expect(time.nowMs()).toBe(march + hourMs);
+});
+
+test('an infinite step runs every timer that has a time, and stops at the last one', async () => {
+  const time = manualTime(march);
+  const ran: number[] = [];
+  for (const ms of [hourMs, 5, Number.POSITIVE_INFINITY]) time.after(ms, () => ran.push(ms));
+  await time.advance(Number.POSITIVE_INFINITY);
+  expect([ran, time.nowMs()]).toEqual([[5, hourMs], march + hourMs]);
 });
 
 test('negative steps leave the time as it is, with one warning', async () => {
