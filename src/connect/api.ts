@@ -267,7 +267,7 @@ export type SubscribeOptions<Value = Parsed> = AdoptionOptions &
     /** Tunes the streaming pull. Not available in `receive`. */
     readonly pull?:
       | (Omit<Partial<Options<typeof pullOptions>>, 'concurrency' | 'closeTimeoutMs'> & {
-          /** @deprecated Use the top-level option `closeTimeoutMs`. */
+          /** The same as the top-level option `closeTimeoutMs`, which it overrides. */
           readonly closeTimeoutMs?: number;
           /** @deprecated Use the top-level option `concurrency`. */
           readonly concurrency?: number;

@@ -194,7 +194,6 @@ export const replacedOptions: Readonly<Record<string, string>> = {
   'dedup.maxAttempts': 'retry.attempts',
   'dedup.maxRunMs': 'timeoutMs',
   'fifo.maxAttempts': 'retry.attempts',
-  'pull.closeTimeoutMs': 'closeTimeoutMs',
   'pull.concurrency': 'concurrency',
 };
 
