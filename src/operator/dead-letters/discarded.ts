@@ -5,6 +5,7 @@ import { settledPut } from '../../shared/core/records.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
 import { deadLetterIdOf, reasonsOfHandlers } from '../../shared/failures/dead-letters/decide.ts';
+import { openLettersOf } from '../../shared/failures/dead-letters/handled.ts';
 import { readRun } from '../../shared/failures/dead-letters/later-runs.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
@@ -31,9 +32,6 @@ export async function loadOriginal(
   return { ...asOriginal(record, message), ...(publishTimeMs && { publishTimeMs }) };
 }
 
-/** The dead letters of one key differ in their content or subscription, so there are few. */
-const maxOfKey = 20;
-
 /** A concurrent write belongs to a later run, whose attempts still count. */
 async function resetAttempts(parts: DeadLetterParts, id: string, letter: DeadLetterRecord) {
   if (!reasonsOfHandlers.includes(letter.reason)) return;
@@ -41,7 +39,7 @@ async function resetAttempts(parts: DeadLetterParts, id: string, letter: DeadLet
   const write = current && withAttemptsReset(current, parts.system.randomId());
   if (!current || !write) return;
   const { consumer, key } = letter;
-  const open = await parts.store.page({ state: 'dead', consumer, key }, maxOfKey);
+  const open = await openLettersOf(parts, consumer, key);
   const others = open.flatMap((one) => (one.id === id ? [] : one.record));
   if (mayCountForOthers(current.record, letter, others)) return;
   const records = { ...parts, store: parts.records };

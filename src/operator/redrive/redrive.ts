@@ -10,7 +10,7 @@ import type { Log, PayloadStore, Publisher, RecordStore, System } from '../../sh
 import { settledGet, settledPut, versionOrAbsent } from '../../shared/core/records.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { createIdempotent } from '../../shared/dedup/idempotent.ts';
-import { decideRedrive, decideResend, type Redrive } from '../../shared/dedup/redrive.ts';
+import { decideRerun, type Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import {
   type DeadLetterInfo,
@@ -361,16 +361,15 @@ async function recordDecision(
 
 async function writeDecision(
   { store, system, as, dryRun }: AcceptParts,
-  { evidence }: DeadLetterInfo,
+  { reason, evidence }: DeadLetterInfo,
   documentId: string,
 ): Promise<RedriveOutcome> {
   const parts = { store, system, storeTimeoutMs };
   for (;;) {
     const current = await settledGet(parts, documentId);
     const runId = system.randomId();
-    const decision = evidence
-      ? decideRedrive(current, { fingerprint: evidence.fingerprint, runId, as })
-      : decideResend(current, runId);
+    const letter = { reason, fingerprint: evidence?.fingerprint };
+    const decision = decideRerun(current, letter, { runId, as });
     switch (decision.kind) {
       case 'publish':
         return { kind: 'run' };

@@ -78,6 +78,24 @@ export function decideResend(
   return { kind: 'write', write: { ...revised(record, runId), attempts: 0, leaseMs }, runs: true };
 }
 
+/**
+ * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. A
+ * message that has only used up its attempts does not replace the unfinished run of another message,
+ * because that message would then count as a duplicate without having been handled.
+ */
+export function decideRerun(
+  current: Stored<DedupRecord> | undefined,
+  { reason, fingerprint }: { readonly reason: string; readonly fingerprint: string | undefined },
+  { runId, as }: { readonly runId: string; readonly as: Redrive },
+): RedriveDecision {
+  if (!fingerprint) return decideResend(current, runId);
+  const isOtherRun =
+    current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
+  return isOtherRun && reason === 'attempts' && as === 'accept-new'
+    ? decideResend(current, runId)
+    : decideRedrive(current, { fingerprint, runId, as });
+}
+
 const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...record,
   rev: record.rev + 1,

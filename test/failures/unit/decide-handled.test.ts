@@ -68,13 +68,13 @@ test.each<[string, Changes, boolean]>([
 const rewound = { last: 2, rewind: { epoch: 1, round: 1, last: 8, skipped: [], replayMs: 200 } };
 
 // biome-ignore format: a table
-test.each<[string, number, Changes, number?]>([
-  ['that a replay has not covered', 0, {}],
+test.each<[string, number, Changes]>([
+  ['whose stream was never replayed', 0, { cursor: { round: 0 } }],
+  ['that a replay has not covered', 1, {}],
   ['that a replay has yet to reach', 1, { cursor: rewound }],
-  ['whose replay is cancelled', 0, { cursor: rewound }, 200],
   ['that an earlier run has handled', 0, { cursor: rewound, run: done }],
   ['that is a conflict', 0, { cursor: rewound, letter: { reason: 'conflict' } }],
   ['that replaces another message', 0, { cursor: rewound, run: { supersedes: 'other' } }],
-])('the retry of a message %s runs in round %d', (_, expected, changes, cancelledReplayMs = 0) => {
-  expect(retryRoundOf(runsOf(changes), { cancelledReplayMs })).toBe(expected);
+])('the retry of a message %s runs in round %d', (_, expected, changes) => {
+  expect(retryRoundOf(runsOf(changes))).toBe(expected);
 });

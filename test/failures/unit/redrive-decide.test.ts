@@ -1,6 +1,11 @@
 import { describe, expect, test } from 'vitest';
 import { type DedupRecord, decideClaim, duplicateKind } from '../../../src/shared/dedup/decide.ts';
-import { decideRedrive, decideResend, type Redrive } from '../../../src/shared/dedup/redrive.ts';
+import {
+  decideRedrive,
+  decideRerun,
+  decideResend,
+  type Redrive,
+} from '../../../src/shared/dedup/redrive.ts';
 import { claim, dedupRecord, storedRecord } from '../../support/data/dedup-records.ts';
 
 /** An operator's word on the dead letter of a message with fingerprint `new`. */
@@ -187,3 +192,20 @@ test.each([
 ])('a copy with message id %s and origin %s is a %s', (messageId, originId, kind) => {
   expect(duplicateKind({ messageId: 'm1', originId: 'o1' }, { messageId, originId })).toBe(kind);
 });
+
+test.each([
+  ['attempts', 'running', null],
+  ['attempts', 'done', 'other'],
+  ['abandoned', 'running', 'other'],
+  ['conflict', 'running', 'other'],
+] as const)(
+  'a dead letter for %s and another message that is %s: it replaces %s',
+  (reason, state, supersedes) => {
+    const current = storedRecord({ state, fingerprint: 'other', attempts: 3 }, 3_600_000);
+    const letter = { reason, fingerprint: 'new' };
+    expect(decideRerun(current, letter, { runId: 'operator', as: 'accept-new' })).toMatchObject({
+      runs: true,
+      write: { attempts: 0, supersedes },
+    });
+  },
+);

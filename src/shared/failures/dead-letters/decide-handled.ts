@@ -86,15 +86,14 @@ function isAheadInReplay({ letter, cursor }: LaterRuns, directive: Directive): b
 }
 
 /**
- * The round whose dedup record a retry claims. If a replay has yet to reach the message, that is
- * the replay's round, so that the replayed copy is a duplicate.
+ * The round whose dedup record a retry claims. That is the stream's current round, in which a
+ * replayed or redriven copy of the message runs, so that the later of the two is a duplicate.
  */
-export function retryRoundOf(runs: LaterRuns, directive: Directive): number {
-  const { letter, cursor, round, run } = runs;
+export function retryRoundOf({ letter, cursor, round, run }: LaterRuns): number {
   // Only that record knows which message the key belongs to, and which message is to replace it.
   const needsRecord =
     letter.reason === 'conflict' || run?.record.state === 'done' || Boolean(run?.record.supersedes);
-  return cursor && !needsRecord && isAheadInReplay(runs, directive) ? cursor.round : round;
+  return needsRecord ? round : Math.max(cursor?.round ?? 0, round);
 }
 
 /** Within this time after the end of a replay, a sweep runs the replayed messages that are parked. */

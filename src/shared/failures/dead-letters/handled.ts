@@ -14,8 +14,10 @@ import type { DeadLetterRecord, ListedDeadLetter, RetryOwner } from './store.ts'
 // throws STORE_UNAVAILABLE.
 
 const closedAtOnce = 20;
-/** The dead letters of one key differ in their content or subscription, so there are few. */
-const maxOfKey = 20;
+
+/** The open dead letters of a key. They differ in their content or subscription, so there are few. */
+export const openLettersOf = ({ store }: DeadLetterParts, consumer: string, key: string) =>
+  store.page({ state: 'dead', consumer, key }, 20);
 
 /** Whether the message of an open dead letter has been handled, so that a retry would run nothing. */
 export async function hasHandledMessage(
@@ -48,7 +50,7 @@ export async function closeDeadLettersOf(
 ): Promise<void> {
   const key = await readCurrentKey(parts, consumer, message);
   // Protection: the dead letter of a handled message is closed.
-  for (const letter of await parts.store.page({ state: 'dead', consumer, key }, maxOfKey))
+  for (const letter of await openLettersOf(parts, consumer, key))
     await closeIfHandled(parts, letter);
 }
 

@@ -24,7 +24,7 @@ import { isFailure } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
 import { type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
-import { decideRedrive, decideResend } from '../../dedup/redrive.ts';
+import { decideRerun } from '../../dedup/redrive.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import type { BodyMemory } from '../../execution/body-memory.ts';
 import { phaseOfRun } from '../../execution/decide.ts';
@@ -224,7 +224,7 @@ async function planRetry(parts: RunParts, record: DeadLetterRecord): Promise<Pla
     return instead(nackWithWait(waitFor(checkInMs)));
   const isDuplicateByRecord = runs.run?.record.state === 'done' && isWithinTtl(runs.run);
   if (isHandledMeanwhile(runs) && !isDuplicateByRecord) return instead(ack('duplicate'));
-  return { message, round: retryRoundOf(runs, directive) };
+  return { message, round: retryRoundOf(runs) };
 }
 
 async function runMessage(
@@ -280,13 +280,12 @@ async function freeKey(
 ): Promise<Verdict | undefined> {
   const keyParts = { ...parts, store: parts.records };
   const id = dedupIdOf(record);
-  const { fingerprint } = evidenceOf(record.reason, record.detail) ?? {};
+  const { reason, detail } = record;
+  const letter = { reason, fingerprint: evidenceOf(reason, detail)?.fingerprint };
   for (let current = await settledGet(keyParts, id); ; ) {
     if (current && isPostponedSuspect(current.record)) return undefined;
     const runId = parts.system.randomId();
-    const decision = fingerprint
-      ? decideRedrive(current, { fingerprint, runId, as: 'accept-new' })
-      : decideResend(current, runId);
+    const decision = decideRerun(current, letter, { runId, as: 'accept-new' });
     if (decision.kind === 'busy') return nack('inProgress', decision.retryAfterMs);
     if (decision.kind !== 'write') return undefined;
     const { write } = decision;

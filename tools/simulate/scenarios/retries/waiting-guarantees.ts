@@ -152,7 +152,9 @@ export function faultOfLetter(
   const runs = outcome.runs.filter(isOf(delivery));
   if (letter.reason === 'refused' && runs.some(({ end }) => end === 'deadLetter')) return false;
   // A handler that `close` has abandoned may have no end, and uses up a single attempt.
-  const isAbandoned = limitOf(delivery) === 1 && runs.some(({ end }) => end === undefined);
+  const isAbandoned =
+    limitOf(delivery) === 1 &&
+    runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
   const failures = failuresOf(outcome, delivery) + Number(isAbandoned);
   // A claim counts as an attempt if its process is stopped, or cannot take it back.
   const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
