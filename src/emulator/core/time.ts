@@ -162,11 +162,7 @@ function afterIdle(idleMs: number, run: () => void): () => void {
  */
 const maxIdleWaitMs = 250;
 
-let hasWarnedOfStepBack = false;
-
 function warnOfStepBack(): void {
-  if (hasWarnedOfStepBack) return;
-  hasWarnedOfStepBack = true;
   process.emitWarning(
     'advance was given a negative step, and manual time never goes back; pass an earlier start to manualTime, or resetTime: true to useEmulator',
     { code: 'PTK_IGNORED_OPTION' },
@@ -205,9 +201,11 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     }
   };
   const outside = new Set<Parameters<ManualTime['waitFor']>[0]>();
+  let hasSteppedBack = false;
   const advance = async (ms: number) => {
     const stepMs = stepMsOf(ms);
-    if (stepMs < 0) warnOfStepBack();
+    if (stepMs < 0 && !hasSteppedBack) warnOfStepBack();
+    hasSteppedBack ||= stepMs < 0;
     const untilMs = steadyMs + stepMs;
     const waits = [...outside].map((begin) => begin());
     const waitForOutside = async (step: AdvanceStep) => {
