@@ -170,8 +170,10 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
    */
   readonly cpu?: 'always' | 'requests' | undefined;
   /**
-   * How sequence numbers are assigned. `compact` halves the writes, but requires Firestore, and
-   * each key must be used in only one stream.
+   * With `compact`, each key must be used in only one stream. Subscribers then skip the dedup record
+   * of a message that succeeds at once, so a busy stream takes one round trip per message instead
+   * of three. On Firestore, the publisher also skips the outbox entries, which halves the writes.
+   * On Postgres, the publisher writes the same rows as without the option.
    * @default `'outbox'`
    */
   readonly numbering?: 'outbox' | 'compact' | undefined;

@@ -1,4 +1,3 @@
-import { invalid } from '../../shared/core/errors.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
 import { hasSink } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -287,8 +286,6 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const database: 'firestore' | 'postgres' =
     overrides.database || postgres ? 'postgres' : 'firestore';
   const isPostgres = database === 'postgres';
-  if (isPostgres && numbering === 'compact')
-    throw invalid('numbering is "compact", which only Firestore supports; remove the option');
   const hasQueue = isLocal
     ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
     : queues.length > 0;

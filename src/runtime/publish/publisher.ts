@@ -47,7 +47,10 @@ export function createPublishing<Transaction>(
   onWritten: (transaction: Transaction) => void,
 ) {
   const { publisher, resources, system, log, tracing } = context;
-  const { numbering: mode, projectId } = context.config;
+  const { numbering, database, projectId } = context.config;
+  // Only Firestore keeps a compact stream's messages in the counter. On either database,
+  // `prepareMessage` marks the messages for the subscriber.
+  const mode = database === 'firestore' ? numbering : 'outbox';
   const { clock } = system;
   const publishAtOnce = createBatchPublisher(publisher, clock);
   let leftCount = 0;

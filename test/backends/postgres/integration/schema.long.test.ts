@@ -237,7 +237,6 @@ describe('options', () => {
   test.each([
     [{ firestore: {} }, 'has both database and firestore'],
     [{ store: 'firestore' }, "has both database and store: 'firestore'"],
-    [{ numbering: 'compact' }, 'only Firestore supports'],
     [{ database: new pg.Pool() }, 'it must be postgres(pool)'],
     [{ database: undefined, store: 'postgres' }, 'needs database: postgres(pool)'],
   ])('connect refuses case %#', (more, text) =>
