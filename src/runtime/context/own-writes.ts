@@ -60,7 +60,7 @@ interface WriteRecorder extends OwnWrites {
 }
 
 function createWrites(isOneTransaction: boolean): WriteRecorder {
-  const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq'>>(capacity);
+  const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq' | 'state'>>(capacity);
   const unordered = new BoundedCache<string, true>(capacity);
   const marks = new BoundedCache<string, true>(capacity);
   const topics = new Set<string>();
@@ -74,7 +74,9 @@ function createWrites(isOneTransaction: boolean): WriteRecorder {
     if (last)
       lastOfStream.set(
         stream,
-        known && isAfter(known, last) ? known : { epoch: last.epoch, seq: last.seq },
+        known && isAfter(known, last)
+          ? known
+          : { epoch: last.epoch, seq: last.seq, state: last.state },
       );
   };
 
@@ -83,6 +85,8 @@ function createWrites(isOneTransaction: boolean): WriteRecorder {
     mayHave: (stream) =>
       stream === '' ? unordered.size > 0 : lastOfStream.has(stream) || lastOfStream.hasEvicted,
     ...(isOneTransaction && {
+      // The entry of a delayed message, or of a key that was published before, is not pending.
+      isJustCommitted: (stream) => lastOfStream.get(stream)?.state === 'pending',
       listed: () =>
         lastOfStream.hasEvicted || unordered.hasEvicted
           ? undefined

@@ -27,6 +27,8 @@ export type OwnEntries = {
   mayHave(stream: string): boolean;
   /** The highest sequence number that it wrote in a stream, if it remembers one. */
   lastOf(stream: string): Position | undefined;
+  /** Whether a transaction has just committed that entry, which is then almost always pending. */
+  isJustCommitted?(stream: string): boolean;
   /** Whether it may have written an entry of a stream that it does not remember. */
   mayBeForgotten(entry: Entry): boolean;
   hasUnordered(pending: PendingEntry): boolean;
@@ -79,18 +81,20 @@ export function createOutboxFlush(given: RuntimeRelayParts, own: OwnEntries) {
     { signal, turns, onProgress }: Flush,
   ): Promise<void> => {
     const lowestPending = async () => (await streams.pending(stream, 1))[0]?.entry;
-    let lowest = await lowestPending();
-    let last = lowest && (await targetOf(stream, lowest));
-    for (let waits = 0; last && lowest && !isAfter(lowest, last) && !signal.aborted; ) {
+    const committed = own.isJustCommitted?.(stream) ? own.lastOf(stream) : undefined;
+    let lowest = committed ? undefined : await lowestPending();
+    let last = committed ?? (lowest && (await targetOf(stream, lowest)));
+    for (let waits = 0; last && !(lowest && isAfter(lowest, last)) && !signal.aborted; ) {
       const turn = await relayStream(stream, signal);
       if (turn) turns.push(turn);
       else await backOff(waits++);
       if (turn?.failed) return;
-      const before: Entry = lowest;
-      lowest = await lowestPending();
-      if (lowest && !isAfter(lowest, before)) continue;
+      const before: Entry | undefined = lowest;
+      lowest = turn?.last && !isAfter(last, turn.last) ? undefined : await lowestPending();
+      if (lowest && before && !isAfter(lowest, before)) continue;
       onProgress();
-      if (lowest && lowest.epoch < last.epoch) last = await reachable(stream, last);
+      if (!lowest) return;
+      if (lowest.epoch < last.epoch) last = await reachable(stream, last);
     }
   };
 

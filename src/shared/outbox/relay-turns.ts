@@ -8,7 +8,13 @@ import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
 import { versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
-import { decideRelay, planRelay, type RelayLease, relayBackoffMs } from './decide.ts';
+import {
+  decideRelay,
+  type Position,
+  planRelay,
+  type RelayLease,
+  relayBackoffMs,
+} from './decide.ts';
 import type { HeadStart } from './head-start.ts';
 import { outboxOptions } from './options.ts';
 import {
@@ -75,6 +81,8 @@ export type RelayTurn = {
   isLeft: boolean;
   /** The lowest pending entry is not due yet. */
   isWaiting?: boolean;
+  /** The last entry that the turn has published. No earlier entry was left pending. */
+  last?: Position;
   error?: unknown;
 };
 
@@ -87,11 +95,22 @@ export const emptyTurn = (): RelayTurn => ({ published: 0, failed: 0, dead: 0, i
 const turnMs = 1_000;
 export const entriesAtOnce = 100;
 export const streamsAtOnce = 16;
-/** An expired lease can be deleted, because an idle stream needs none. */
 /** If another relay claims some of the entries first, the next read returns different entries. */
 const claimTries = 20;
 /** A denied entry that has been due for this long belongs to no running service. */
 const ownerlessMs = 600_000;
+
+/** The lowest pending entries of a stream, and when their read began. */
+interface Page {
+  readonly pending: readonly PendingEntry[];
+  readonly readAtMs: number;
+}
+
+interface HeldStream {
+  readonly lease: Lease<RelayLease>;
+  isHeld(): Promise<boolean>;
+  readonly firstPage: Promise<Page> | undefined;
+}
 
 /**
  * Publishes a stream's pending entries in sequence order under an exclusive lease (protocol 3.6, L2
@@ -112,11 +131,20 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
   const isDenied = (pending: PendingEntry | undefined) =>
     pending && parts.denials?.has(pending.entry.topic);
 
-  const claim = async (stream: string) => {
+  const readPage = async (stream: string): Promise<Page> => ({
+    readAtMs: clock.monotonicMs(),
+    pending: await streams.pending(stream, entriesAtOnce),
+  });
+
+  const claim = async (stream: string): Promise<HeldStream | undefined> => {
     const accessor = relayLeaseOf(stream);
     const current = await accessor.settledGet(storeParts);
     const record = decideRelay(current, { runId: system.randomId(), leaseMs }, isAsked);
     if (!record) return undefined;
+    // A caller is waiting, so the first page is read during the claim. If the claim succeeds, no
+    // other relay has held the stream since the lease was read.
+    const firstPage = isAsked ? readPage(stream) : undefined;
+    firstPage?.catch(() => {});
     const put = await accessor.settledPut(storeParts, record, versionOrAbsent(current));
     if (put.kind === 'outdated') return undefined;
     const lease = new Lease(storeParts, log, {
@@ -137,7 +165,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
       renewedAtMs = nowMs;
       return lease.renew();
     };
-    return { lease, isHeld };
+    return { lease, isHeld, firstPage };
   };
 
   /** @param sinceMs when the read of the entries began */
@@ -171,7 +199,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
   const drain = async (
     stream: string,
     turn: RelayTurn,
-    isHeld: () => Promise<boolean>,
+    { isHeld, firstPage }: HeldStream,
     signal?: AbortSignal,
   ): Promise<number> => {
     const untilMs = clock.monotonicMs() + turnMs;
@@ -187,6 +215,8 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
         if (invalid) throw invalid;
         await publish(entries, readAtMs);
         turn.published += entries.length;
+        const { epoch, seq } = (entries.at(-1) ?? lowest).entry;
+        turn.last = { epoch, seq };
         return 'done';
       } catch (error) {
         // Protection: a relay that is denied a topic leaves the entry to others.
@@ -200,9 +230,10 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
         return restMs > 0 ? 'stop' : 'done';
       }
     };
-    while (!turn.isLeft) {
-      readAtMs = clock.monotonicMs();
-      const pending = await streams.pending(stream, entriesAtOnce);
+    for (let next = firstPage; !turn.isLeft; next = undefined) {
+      const page = await (next ?? readPage(stream));
+      const { pending } = page;
+      ({ readAtMs } = page);
       const entries = pending.map(({ entry }) => entry);
       const plan = planRelay(entries, clock.nowMs() + earlyMs);
       turn.isWaiting = plan.kind === 'wait' && entries.length > 0;
@@ -227,7 +258,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     const turn = emptyTurn();
     let restMs = 0;
     try {
-      restMs = await drain(stream, turn, held.isHeld, signal);
+      restMs = await drain(stream, turn, held, signal);
       return turn;
     } finally {
       // `restMs` is written even if it is 0, because a put keeps omitted fields.
