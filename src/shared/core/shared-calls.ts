@@ -17,11 +17,13 @@ type RequestSize = {
   readonly ids?: readonly string[];
 };
 
+type Limits = Pick<RequestSize, 'items' | 'bytes'>;
+
 export type SharingClock = Pick<Clock, 'nowMs'> & Partial<Pick<Clock, 'after' | 'afterTurn'>>;
 
 export type SharedCallParts<Request, Response> = {
   readonly clock: SharingClock;
-  readonly limits: Pick<RequestSize, 'items' | 'bytes'>;
+  readonly limits: Limits;
   sizeOf(request: Request): RequestSize;
   sendAlone(request: Request): Promise<Response>;
   /** @returns one result for each request, in their order */
@@ -36,18 +38,26 @@ export type SharedCallParts<Request, Response> = {
    * is also sent alone, so that a slow one holds up no other.
    */
   readonly resendAfterMs?: number;
+  /**
+   * For calls that queue for a connection: calls `send` once the next call has a connection. Until
+   * then, further requests join that call.
+   */
+  readonly whenConnected?: ((send: () => void) => void) | undefined;
 };
+
+/** A call's wait for a connection times out, so a request that joined much later would fail early. */
+const joinableMs = 1_000;
 
 /**
  * Sends the requests of one turn of the event loop in as few calls as the limits allow. No request
  * waits for a timer or for an earlier call: a lone request is sent at once, and the busier the
- * process is, the longer a turn takes and the more requests share a call.
+ * process is, the longer a turn or the queue for a connection, and the more requests share a call.
  */
 export function shareCalls<Request, Response>(
   parts: SharedCallParts<Request, Response>,
 ): (request: Request) => Promise<Response> {
   type Waiting = PromiseWithResolvers<Response> & { readonly request: Request };
-  const { clock, resendAfterMs } = parts;
+  const { clock, resendAfterMs, whenConnected } = parts;
   let gathered: Waiting[] = [];
 
   const afterTurn = (run: () => void) =>
@@ -102,13 +112,37 @@ export function shareCalls<Request, Response>(
     return 'done';
   };
 
+  const start = ({ members }: Call<Waiting>) =>
+    void (members.length > 1 ? bisect(members, send, 'concurrent') : send(members));
+
+  /** The last call, while it waits for its connection. */
+  let queued: Call<Waiting> | undefined;
+
+  const enqueue = (call: Call<Waiting>) => {
+    if (!whenConnected) return start(call);
+    queued = call;
+    whenConnected(() => {
+      if (queued === call) queued = undefined;
+      start(call);
+    });
+  };
+
   const flush = () => {
     const all = gathered;
     gathered = [];
-    const calls =
-      all.length === 1 ? [all] : callsOf(all, ({ request }) => parts.sizeOf(request), parts.limits);
-    for (const call of calls)
-      void (call.length > 1 ? bisect(call, send, 'concurrent') : send(call));
+    if (all.length === 1 && !whenConnected) return void send(all);
+    const nowMs = clock.nowMs();
+    let last = queued && nowMs - queued.createdAtMs < joinableMs ? queued : undefined;
+    const calls: Call<Waiting>[] = [];
+    for (const waiting of all) {
+      const size = parts.sizeOf(waiting.request);
+      if (!last || !hasRoom(last, size, parts.limits)) {
+        last = { members: [], items: 0, bytes: 0, ids: new Set(), createdAtMs: nowMs };
+        calls.push(last);
+      }
+      join(last, waiting, size);
+    }
+    calls.forEach(enqueue);
   };
 
   return (request) => {
@@ -118,32 +152,23 @@ export function shareCalls<Request, Response>(
   };
 }
 
-/** Cuts requests into calls, in their order. A request above the limits gets a call of its own. */
-function callsOf<T>(
-  all: readonly T[],
-  sizeOf: (one: T) => RequestSize,
-  limits: Pick<RequestSize, 'items' | 'bytes'>,
-): T[][] {
-  const calls: T[][] = [];
-  let last:
-    | { readonly call: T[]; items: number; bytes: number; readonly ids: Set<string> }
-    | undefined;
-  for (const one of all) {
-    const { items, bytes, ids = [] } = sizeOf(one);
-    const taken = last?.ids;
-    if (
-      !last ||
-      last.items + items > limits.items ||
-      last.bytes + bytes > limits.bytes ||
-      ids.some((id) => taken?.has(id))
-    ) {
-      last = { call: [], items: 0, bytes: 0, ids: new Set() };
-      calls.push(last.call);
-    }
-    last.call.push(one);
-    last.items += items;
-    last.bytes += bytes;
-    for (const id of ids) last.ids.add(id);
-  }
-  return calls;
+/** Requests that share a call, in their order. A request above the limits has a call to itself. */
+interface Call<Member> {
+  readonly members: Member[];
+  items: number;
+  bytes: number;
+  readonly ids: Set<string>;
+  readonly createdAtMs: number;
+}
+
+const hasRoom = (call: Call<unknown>, size: RequestSize, limits: Limits): boolean =>
+  call.items + size.items <= limits.items &&
+  call.bytes + size.bytes <= limits.bytes &&
+  !size.ids?.some((id) => call.ids.has(id));
+
+function join<Member>(call: Call<Member>, member: Member, size: RequestSize): void {
+  call.members.push(member);
+  call.items += size.items;
+  call.bytes += size.bytes;
+  for (const id of size.ids ?? []) call.ids.add(id);
 }

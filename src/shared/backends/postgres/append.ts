@@ -49,7 +49,7 @@ export function postgresAppend(server: Server, { streams, outbox }: Tables): Str
     );
   };
 
-  const append = shareStatements(server.system.clock, {
+  const append = shareStatements(server.queue, {
     sizeOf: ({ id, entries }: Append) => ({
       items: Math.max(entries.length, 1),
       bytes: entries.reduce((sum, entry) => sum + bodyBytesOf(entry), 0),

@@ -62,7 +62,7 @@ export function sharePuts<R, W extends Write<R> = Write<R>>(
     // Protection: a row that was not written is a conflict.
     return writes.map(({ id }) => (written.has(storedName(id)) ? version : undefined));
   };
-  return shareStatements(server.system.clock, {
+  return shareStatements(server.queue, {
     sizeOf: ({ id, record }) => ({ items: 1, bytes: bodyBytesOf(record), ids: [storedName(id)] }),
     sendAlone: async (write) => (await putAll([write], lockWaitOf(write)))[0],
     sendTogether: async (writes) =>

@@ -5,7 +5,7 @@ import { serverClock } from './clock.ts';
 import { createChanges } from './connection/changes.ts';
 import type { Driver, Queryable } from './connection/driver.ts';
 import { sharePolls } from './connection/shared-polls.ts';
-import { shareReads } from './connection/shared-statements.ts';
+import { type StatementQueue, shareReads } from './connection/shared-statements.ts';
 import { isContention, postgresStoreError, sqlStateOf } from './decide.ts';
 import type { PostgresSettings } from './options.ts';
 import { list, millis, type RunStatement, raw, type Sql, sql, statementOf } from './sql.ts';
@@ -83,8 +83,21 @@ export function serverOf<Client extends Queryable>(
     }
   };
 
+  const queue: StatementQueue = {
+    clock: system.clock,
+    whenConnected(send) {
+      if (!driver.whenConnected || isClosed) return send();
+      const onConnected = claims.timeResponse();
+      driver.whenConnected(() => {
+        onConnected();
+        send();
+      });
+    },
+  };
+
   return {
     driver,
+    queue,
     settings,
     system,
     log,
@@ -94,7 +107,7 @@ export function serverOf<Client extends Queryable>(
     commits,
     claims,
     checkOpen,
-    read: shareReads(system.clock, run),
+    read: shareReads(queue, run),
     poll: sharePolls(run, () => millis(clock.now())),
     close(): Promise<void> {
       isClosed = true;

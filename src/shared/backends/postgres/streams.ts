@@ -4,17 +4,17 @@ import { type Entry, orderingStreamOf, type Position } from '../../outbox/decide
 import {
   type CompleteStreamStore,
   type PendingEntry,
-  publishedEntry,
   type SequenceRange,
   untilUnreadable,
 } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import { counterIdOf, postgresAppend } from './append.ts';
 import type { Queryable } from './connection/driver.ts';
-import { nameIn, sqlState, sqlStateOf, storedName } from './decide.ts';
+import { nameIn, storedName } from './decide.ts';
 import { dueAtCommit } from './due.ts';
+import { isUnlocked, postgresMarkPublished } from './mark-published.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
-import { always, instant, joined, list, millis, prepared, raw, type Sql, sql } from './sql.ts';
+import { always, instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import { counterStateOf, entryIdsOf, postgresStreamsWithin } from './streams-within.ts';
 import { type Found, hasId, newVersion } from './table.ts';
 import type { Tables } from './tables.ts';
@@ -89,13 +89,6 @@ export function postgresStreamStore(
     return found;
   };
 
-  /**
-   * A locked entry is being claimed by another relay, or replaced by a transaction, which may stay
-   * open for long.
-   */
-  const isUnlocked = (ids: readonly string[]): Sql =>
-    sql`t.id = ANY (ARRAY(SELECT t.id FROM ${outbox.name} t WHERE ${hasId(ids)} FOR UPDATE SKIP LOCKED))`;
-
   const updating = (entries: readonly PendingEntry[], version: string, condition: Sql) =>
     outbox.update(
       entries.map(({ id, entry: record, version: expected }) => ({
@@ -128,26 +121,7 @@ export function postgresStreamStore(
     append: postgresAppend(server, tables),
     ...postgresStreamsWithin(server, tables),
 
-    async markPublished(marks, keepMs) {
-      const distinct = [...new Map(marks.map((mark) => [mark.id, mark])).values()];
-      const writes = distinct.map(({ id, entry, messageId, version }) => ({
-        id,
-        record: publishedEntry(entry, messageId),
-        keepMs,
-        ...(version !== undefined && { expected: version }),
-      }));
-      const { plain = [], conditional = [] } = Object.groupBy(writes, ({ expected }) =>
-        expected === undefined ? 'plain' : 'conditional',
-      );
-      if (plain.length > 0)
-        await run(prepared(outbox.insert(plain, newVersion(), 'replace', defaultLockTimeout)));
-      if (conditional.length === 0) return;
-      const update = (condition: Sql) => run(outbox.update(conditional, newVersion(), condition));
-      await update(defaultLockTimeout).catch((error: unknown) => {
-        if (sqlStateOf(error) !== sqlState.lockNotAvailable) throw error;
-        return update(isUnlocked(conditional.map(({ id }) => id)));
-      });
-    },
+    markPublished: postgresMarkPublished(server, tables),
 
     find: async (stream, epoch, seq) =>
       (await inRange({ stream, epoch, from: seq, to: seq }, 1, true)).map(entryOf)[0],
@@ -208,10 +182,13 @@ export function postgresStreamStore(
       return readable.slice(0, limit);
     },
 
-    pendingUnordered: async (ids) =>
-      (await outbox.select(hasId(ids)))
+    async pendingUnordered(ids) {
+      const { row } = await server.read([[outbox, ids]]);
+      return [...new Set(ids)]
+        .flatMap((id) => outbox.found(row(outbox, id)) ?? [])
         .map(pendingOf)
-        .filter(({ entry }) => entry.state === 'pending' && isReadable(entry)),
+        .filter(({ entry }) => entry.state === 'pending' && isReadable(entry));
+    },
 
     async claimUnordered(entries, nextAttemptAtMs) {
       const version = newVersion();
@@ -226,7 +203,7 @@ export function postgresStreamStore(
       const claiming = updating(
         claimed,
         version,
-        sql`(SELECT is_whole FROM unchanged) AND ${isUnlocked(ids)}`,
+        sql`(SELECT is_whole FROM unchanged) AND ${isUnlocked(tables, ids)}`,
       );
       const rows = await run(sql`WITH unchanged AS (${unchanged}), claimed AS (${claiming})
         SELECT id FROM unchanged LEFT JOIN claimed ON true WHERE is_whole`);

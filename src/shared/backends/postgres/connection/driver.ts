@@ -52,6 +52,11 @@ export type Session<Client> = {
    * unless the driver `hasConcurrentTransactions`.
    */
   readonly undoing?: Command[] | undefined;
+  /**
+   * Present if the driver needs the transaction's identity before COMMIT. A statement that has just
+   * returned the identity saves the driver a round trip.
+   */
+  readonly onIdentity?: ((identity: Row) => void) | undefined;
 };
 
 /**
@@ -73,6 +78,11 @@ export interface Driver<Client extends Queryable = Queryable> {
    * @throws the error of the client
    */
   query(statement: Statement): Promise<readonly Row[]>;
+  /**
+   * Waits for a connection, and reserves it for the first `query` that `send` makes before it
+   * returns. Absent if statements do not queue for a connection.
+   */
+  whenConnected?(send: () => void): void;
   /**
    * Commits if `work` resolves, and rolls back otherwise. A transaction that a failed statement has
    * aborted is rejected with 25P02.

@@ -22,6 +22,7 @@ import { handlerSlotsOf } from './driver.ts';
 import { createHandover, type Successor } from './handover.ts';
 import { startListener } from './listener.ts';
 import { createPreparedStatements } from './prepared.ts';
+import { createReservations } from './reservations.ts';
 import { watchSilence } from './silence.ts';
 import { onUntimedConnection } from './untimed.ts';
 
@@ -150,8 +151,10 @@ export function poolDriver(
     });
   };
 
+  const reservations = createReservations(() => queues.own(() => own.connect()));
+
   const query: Driver['query'] = async (statement) => {
-    const client = await queues.own(() => own.connect());
+    const client = await reservations.connect();
     try {
       if (!comments.has(client)) {
         const { rowCount } = await client.query(tuning, [Object(client).processID]);
@@ -319,8 +322,15 @@ export function poolDriver(
     let committing: { readonly result: T; readonly identity: Row } | undefined;
     try {
       return await transact('user', beginning, async (session) => {
-        const result = await work(session);
-        const [identity = {}] = await session.query(identifyTransaction);
+        // An older identity would miss a reset of the statistics, and leave the outcome unknown.
+        let ofThisTurn: Row | undefined;
+        const onIdentity = async (identity: Row) => {
+          ofThisTurn = identity;
+          await endOfTurn();
+          ofThisTurn = undefined;
+        };
+        const result = await work({ ...session, onIdentity });
+        const identity = ofThisTurn ?? (await session.query(identifyTransaction))[0] ?? {};
         committing = { result, identity };
         return result;
       });
@@ -336,6 +346,7 @@ export function poolDriver(
 
   return {
     query,
+    whenConnected: reservations.whenConnected,
     transaction(owner, work, beginning = {}) {
       if (owner === 'toolkit') return limited(() => transact(owner, beginning, work));
       return owner === 'user' ? transactForUser(beginning, work) : transact(owner, beginning, work);

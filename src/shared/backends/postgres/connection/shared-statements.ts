@@ -1,4 +1,3 @@
-import type { Clock } from '../../../core/ports.ts';
 import { type SharedCallParts, shareCalls } from '../../../core/shared-calls.ts';
 import { isDueToRow, nameIn, storedName } from '../decide.ts';
 import { joined, list, prepared, type RunStatement, raw, type Sql, sql } from '../sql.ts';
@@ -8,15 +7,18 @@ const limits = { items: 100, bytes: 2 * 1024 * 1024 };
 /** The size of a row is known only after the read. This keeps a response to 32 messages. */
 const assumedMessageBytes = 64 * 1024;
 
+export type StatementQueue = Pick<SharedCallParts<unknown, unknown>, 'clock' | 'whenConnected'>;
+
 /**
- * Lets the requests of one turn of the event loop share a statement. A statement that the server
- * rejects is bisected.
+ * Lets requests share a statement until the statement has a connection. A statement that the server
+ * rejects is bisected. The connection is reserved only for a statement that is sent without an
+ * earlier `await`.
  */
 export const shareStatements = <Request, Response>(
-  clock: Clock,
+  queue: StatementQueue,
   parts: Pick<SharedCallParts<Request, Response>, 'sizeOf' | 'sendAlone' | 'sendTogether'>,
 ): ((request: Request) => Promise<Response>) =>
-  shareCalls({ ...parts, clock, limits, isDueToOne: isDueToRow });
+  shareCalls({ ...parts, ...queue, limits, isDueToOne: isDueToRow });
 
 type Source = {
   readonly tableName: string;
@@ -38,7 +40,10 @@ export type Snapshot = {
  * Reads by id, from any tables. A row is decoded by its caller, so an unreadable row fails no other
  * request.
  */
-export function shareReads(clock: Clock, run: RunStatement): (lookup: Lookup) => Promise<Snapshot> {
+export function shareReads(
+  queue: StatementQueue,
+  run: RunStatement,
+): (lookup: Lookup) => Promise<Snapshot> {
   const read = async (lookup: Lookup): Promise<Snapshot> => {
     const byTable = [...Map.groupBy(lookup, ([table]) => table)].sort(([one], [other]) =>
       one.tableName.localeCompare(other.tableName),
@@ -60,7 +65,7 @@ export function shareReads(clock: Clock, run: RunStatement): (lookup: Lookup) =>
       row: ({ tableName }, id) => found.get(`${tableName} ${id.toWellFormed()}`),
     };
   };
-  return shareStatements(clock, {
+  return shareStatements(queue, {
     sizeOf: (lookup) => ({
       items: lookup.reduce((sum, [, ids]) => sum + ids.length, 0),
       bytes: lookup.reduce(

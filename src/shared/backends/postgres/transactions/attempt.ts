@@ -9,7 +9,8 @@ import {
   sqlStateOf,
 } from '../decide.ts';
 import type { Server } from '../server.ts';
-import { always, statementOf } from '../sql.ts';
+import { always, type Sql, statementOf } from '../sql.ts';
+import { identifying } from './commit-status.ts';
 import { endedError, lendClient } from './lent-client.ts';
 import { createLentHooks, type LentHooks, type LoanOutcome } from './lent-hooks.ts';
 import { createLentOrder } from './lent-order.ts';
@@ -130,6 +131,15 @@ export async function attempt<Client extends Queryable, T>(
     const run = oneAtATime((statement) =>
       isOver ? Promise.reject(endedError()) : session.query(statementOf(statement)).catch(failOwn),
     );
+    let { onIdentity } = session;
+    /** Only the first write returns the identity, which is slow to read before Postgres 15. */
+    const write = async (send: TransactionScope['run'], statement: Sql) => {
+      const report = onIdentity;
+      onIdentity = undefined;
+      const rows = await send(report ? identifying(statement) : statement);
+      if (rows[0]?.transaction_id) report?.(rows[0]);
+      return rows;
+    };
     const lend = (): BorrowedClient<Client> => {
       const order = createLentOrder((statement) => inside.run(statement));
       const { calls } = order;
@@ -150,7 +160,7 @@ export async function attempt<Client extends Queryable, T>(
       const inside: TransactionScope = {
         calls,
         run: (statement) => (isEnded ? Promise.reject(endedError()) : run(statement)),
-        write: (statement) => inside.run(statement(always)),
+        write: (statement) => write(inside.run, statement(always)),
         wrote: (table) => void tables.add(table),
         afterCommit: (hook) => void hooks.push(hook),
       };

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/ports.ts';
 import { pause } from '../../../core/time.ts';
 import type { Driver, Row, Statement } from '../connection/driver.ts';
+import { prepared, raw, type Sql, sql } from '../sql.ts';
 
 /**
  * Identifies one run of one server. After a crash or a failover, a new transaction may get the id
@@ -9,11 +10,22 @@ import type { Driver, Row, Statement } from '../connection/driver.ts';
  */
 const serverRun = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ', extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`;
 
-/** Run this before COMMIT. `id` is null if the transaction has written nothing. */
+/**
+ * Run this before COMMIT. The id is null if the transaction has written nothing. A transaction keeps
+ * the statistics that it has read first, unless they are cleared.
+ */
 export const identifyTransaction: Statement = {
-  text: `SELECT pg_current_xact_id_if_assigned()::text AS id, ${serverRun} AS server`,
+  text: `SELECT pg_current_xact_id_if_assigned()::text AS transaction_id, ${serverRun} AS server_run FROM pg_stat_clear_snapshot()`,
   values: [],
 };
+
+/** Extends a write that returns `transactionIdColumn` to the columns of `identifyTransaction`. */
+export function identifying(write: Sql): Sql {
+  const { queries, main = write } = write.clauses ?? {};
+  const extended = sql`WITH ${queries ? sql`${queries}, ` : raw('')}ptk_rows AS (${main})
+    SELECT *, ${raw(serverRun)} AS server_run FROM ptk_rows`;
+  return write.isPrepared ? prepared(extended) : extended;
+}
 
 const timeoutMs = 10_000;
 const pollMs = 200;
@@ -27,7 +39,7 @@ export async function commitStatusOf(
   clock: Clock,
   identity: Row,
 ): Promise<'committed' | 'aborted' | 'unknown'> {
-  const { id = null, server = null } = identity;
+  const { transaction_id: id = null, server_run: server = null } = identity;
   // Protection: the outcome of a commit without a response is looked up.
   if (id === null) return 'aborted';
   const text = `SELECT CASE WHEN ${serverRun} = $1 THEN pg_xact_status($2::text::xid8) END AS status`;

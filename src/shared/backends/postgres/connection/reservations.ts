@@ -1,0 +1,36 @@
+import type { PoolClient } from 'pg';
+
+export interface Reservations {
+  /** `Driver.whenConnected`. */
+  whenConnected(send: () => void): void;
+  /** The reserved connection during a callback of `whenConnected`, and otherwise the next free one. */
+  connect(): Promise<PoolClient>;
+}
+
+/** Lets a statement take its place in a pool's queue before its text is known. */
+export function createReservations(connect: () => Promise<PoolClient>): Reservations {
+  /** Settled already. A failure to connect thus becomes the error of the statement. */
+  let reserved: Promise<PoolClient> | undefined;
+
+  const take = () => {
+    const taken = reserved;
+    reserved = undefined;
+    return taken;
+  };
+
+  return {
+    whenConnected(send) {
+      const connecting = connect();
+      const onSettled = () => {
+        reserved = connecting;
+        send();
+        take()?.then(
+          (unused) => unused.release(),
+          () => {},
+        );
+      };
+      connecting.then(onSettled, onSettled);
+    },
+    connect: () => take() ?? connect(),
+  };
+}
