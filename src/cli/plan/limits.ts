@@ -77,7 +77,10 @@ const writesOf = (collection: string, { perSecond }: Load, { counts }: Usage): n
   (counts[`writes ptk-${collection}`] ?? 0) * perSecond;
 
 function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
-  const writes = (collection: string) => writesOf(collection, load, usage);
+  // A delete changes the index too.
+  const writes = (collection: string) =>
+    writesOf(collection, load, usage) +
+    (usage.counts[`deletes ptk-${collection}`] ?? 0) * load.perSecond;
   const row = (of: string, used: number, over: string, most = growingIndexWrites) =>
     limitOf(
       `writes a second of ${of}`,
@@ -89,7 +92,7 @@ function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
   const prefixes = 'values of COLLECTION_PREFIX';
   // The bill counts early messages of `connect` as waiting in the process. They are parked all the
   // same once a gap lasts 5 s.
-  const parked = Math.max(writes('parked'), load.early * load.perSecond);
+  const parked = Math.max(writes('parked'), 2 * load.early * load.perSecond);
   return [
     row(
       'a collection indexed by time',

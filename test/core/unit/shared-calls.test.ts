@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { shareCalls } from '../../../src/shared/core/shared-calls.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
@@ -130,4 +130,46 @@ test('a call that has answered is not resent', async () => {
   await outcomes('a', 'b');
   await time.advance(1_000);
   expect(calls).toEqual(['a b']);
+});
+
+describe('calls that queue for a connection', () => {
+  function queueing() {
+    const waiting: (() => void)[] = [];
+    const parts = service({ whenConnected: (send: () => void) => waiting.push(send) });
+    /** Makes each request in a turn of its own, and then lets all calls connect. */
+    const inTurns = async (...steps: (string | number)[]) => {
+      const results: Promise<string>[] = [];
+      for (const step of steps) {
+        if (typeof step === 'string') results.push(parts.send(step).catch(String));
+        await parts.time.advance(typeof step === 'number' ? step : 0);
+      }
+      for (const send of waiting.splice(0)) send();
+      return Promise.all(results);
+    };
+    return { calls: parts.calls, inTurns };
+  }
+
+  test.each([
+    ['accept requests until they have it', ['a', 'b', 999, 'c'], ['a b c']],
+    [
+      'each keep their place once they are full',
+      ['a', 'b', 'c', 'd', 'e', 'f'],
+      ['a b c d', 'e f'],
+    ],
+    ['keep two requests for one id apart, in order', ['a', 'b', 'a', 'c'], ['a b', 'a c']],
+    ['accept no request that their timeout would fail early', ['a', 1_000, 'b'], ['a', 'b']],
+    ['are bisected', ['a', 'bad'], ['a bad', 'a', 'bad']],
+  ])('%s', async (_, steps, expected) => {
+    const { calls, inTurns } = queueing();
+    const requests = steps.filter((step) => typeof step === 'string');
+    expect(await inTurns(...steps)).toEqual(
+      requests.map((request) => (request === 'bad' ? 'Error: bad' : request.toUpperCase())),
+    );
+    expect(calls).toEqual(expected);
+  });
+
+  test('accept no request once they are sent', async () => {
+    const { calls, inTurns } = queueing();
+    expect([await inTurns('a'), await inTurns('b'), calls]).toEqual([['A'], ['B'], ['a', 'b']]);
+  });
 });

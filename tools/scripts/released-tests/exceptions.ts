@@ -65,4 +65,12 @@ export const exceptions: readonly Exception[] = [
       'A run without a retry can also close a dead letter, so a late failure is checked then too.',
     test: { title: 'may be older than a retry of' },
   },
+  {
+    file: 'test/cli/unit/plan.long.test.ts',
+    text: 'limit === name)?.state).toBe(state)',
+    replacement: "limit === name)?.state).toBe(line === '--rate 900 --early 50%' ? 'over' : state)",
+    kind: 'corrected result',
+    reason: 'The deletion of a parked message counts towards the limit of its index.',
+    test: { title: '--rate 900 --early 50%' },
+  },
 ];

@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import pg from 'pg';
 import { afterAll, expect, test } from 'vitest';
 import { freshCursor } from '../../../../src/shared/fifo/cursor.ts';
@@ -10,16 +11,19 @@ import { emptyStore } from '../../../support/databases/postgres-stores.ts';
 
 afterAll(dropSchemas);
 
-async function opened() {
+async function opened(options = {}) {
   const sent: string[] = [];
+  /** Statements hold their connections until this promise resolves. */
+  const held: { until?: Promise<void> } = {};
   class Recording extends pg.Client {
     override query(...call: never[]): never {
       const { text } = statementIn(call);
       if (!/pg_backend_pid|DISCARD PLANS/.test(text)) sent.push(text);
-      return Reflect.apply(super.query, this, call) as never;
+      const send = () => Reflect.apply(super.query, this, call);
+      return (held.until?.then(send) ?? send()) as never;
     }
   }
-  const { store, schema } = await emptyStore({}, newPool({ Client: Recording }));
+  const { store, schema } = await emptyStore(options, newPool({ Client: Recording }));
   const append = async (stream: string, key: string, seen = store.streams.look(stream, [])) => {
     const message = { data: Buffer.from(key), attributes: {} };
     const numbering = planNumbers(
@@ -41,6 +45,7 @@ async function opened() {
     append,
     pendingKeys,
     statements,
+    held,
   };
 }
 
@@ -59,6 +64,37 @@ test('150 puts take two statements, and so do 150 reads', async () => {
   expect(found.map((one) => [one?.record.runId, { version: one?.version }])).toEqual(
     keys(150).map((key, at) => [key, puts[at]]),
   );
+});
+
+test('requests of many turns share a statement while the connections are busy', async () => {
+  const { store, leases, append, held, statements } = await opened({ connections: 2 });
+  await Promise.all(keys(10).map((stream) => append(stream, 'first')));
+  const entries = await Promise.all(keys(10).map((stream) => store.streams.pending(stream, 1)));
+  const free = Promise.withResolvers<void>();
+  held.until = free.promise;
+  const calls: Promise<unknown>[] = [store.streams.readClock(), store.streams.readClock()];
+  await nextTurn();
+  statements();
+  for (const [at, key] of keys(10).entries()) {
+    const marks = (entries[at] ?? []).map(({ id, entry }) => ({ id, entry, messageId: key }));
+    calls.push(leases.put(key, lease(key), 'absent', 'forever'), leases.get(`other ${key}`));
+    calls.push(store.streams.markPublished(marks, 60_000));
+    await nextTurn();
+  }
+  free.resolve();
+  await Promise.all(calls);
+  expect(statements()).toBe(3);
+  expect(await Promise.all(keys(10).map((stream) => store.streams.pending(stream, 1)))).toEqual(
+    keys(10).map(() => []),
+  );
+});
+
+test('a statement that cannot be built gives its connection back', async () => {
+  const { leases } = await opened({ connections: 2 });
+  const unencodable = { ...lease('bad'), count: 1n };
+  for (const key of keys(2))
+    await expect(leases.put(key, unencodable, 'absent', 'forever')).rejects.toThrow(TypeError);
+  expect(await leases.put('good', lease('good'), 'absent', 'forever')).toMatchObject(applied);
 });
 
 test('inserts and updates share a statement, and a conflict fails no other write', async () => {

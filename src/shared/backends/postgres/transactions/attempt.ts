@@ -10,7 +10,7 @@ import {
 } from '../decide.ts';
 import type { Server } from '../server.ts';
 import { always, type Sql, statementOf } from '../sql.ts';
-import { identifying } from './commit-status.ts';
+import { identifying, identifyingWrites } from './commit-status.ts';
 import { endedError, lendClient } from './lent-client.ts';
 import { createLentHooks, type LentHooks, type LoanOutcome } from './lent-hooks.ts';
 import { createLentOrder } from './lent-order.ts';
@@ -131,11 +131,9 @@ export async function attempt<Client extends Queryable, T>(
     const run = oneAtATime((statement) =>
       isOver ? Promise.reject(endedError()) : session.query(statementOf(statement)).catch(failOwn),
     );
-    let { onIdentity } = session;
-    /** Only the first write returns the identity, which is slow to read before Postgres 15. */
+    let writeCount = 0;
     const write = async (send: TransactionScope['run'], statement: Sql) => {
-      const report = onIdentity;
-      onIdentity = undefined;
+      const report = writeCount++ < identifyingWrites ? session.onIdentity : undefined;
       const rows = await send(report ? identifying(statement) : statement);
       if (rows[0]?.transaction_id) report?.(rows[0]);
       return rows;

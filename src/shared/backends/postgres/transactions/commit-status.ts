@@ -10,12 +10,18 @@ import { prepared, raw, type Sql, sql } from '../sql.ts';
  */
 const serverRun = `concat(extract(epoch FROM pg_postmaster_start_time()), ' ', extract(epoch FROM pg_stat_get_bgwriter_stat_reset_time()))`;
 
+/** Without this call, a transaction keeps the statistics that it has read first. */
+const freshStatistics = 'pg_stat_clear_snapshot()';
+
 /**
- * Run this before COMMIT. The id is null if the transaction has written nothing. A transaction keeps
- * the statistics that it has read first, unless they are cleared.
+ * How many writes of a transaction return its identity, which is slow to read before Postgres 15. A
+ * publish takes two if another process has numbered the stream last.
  */
+export const identifyingWrites = 2;
+
+/** Run this before COMMIT. The id is null if the transaction has written nothing. */
 export const identifyTransaction: Statement = {
-  text: `SELECT pg_current_xact_id_if_assigned()::text AS transaction_id, ${serverRun} AS server_run FROM pg_stat_clear_snapshot()`,
+  text: `SELECT pg_current_xact_id_if_assigned()::text AS transaction_id, ${serverRun} AS server FROM ${freshStatistics}`,
   values: [],
 };
 
@@ -23,7 +29,7 @@ export const identifyTransaction: Statement = {
 export function identifying(write: Sql): Sql {
   const { queries, main = write } = write.clauses ?? {};
   const extended = sql`WITH ${queries ? sql`${queries}, ` : raw('')}ptk_rows AS (${main})
-    SELECT *, ${raw(serverRun)} AS server_run FROM ptk_rows`;
+    SELECT ptk_rows.*, ${raw(serverRun)} AS server FROM ptk_rows, ${raw(freshStatistics)}`;
   return write.isPrepared ? prepared(extended) : extended;
 }
 
@@ -39,7 +45,7 @@ export async function commitStatusOf(
   clock: Clock,
   identity: Row,
 ): Promise<'committed' | 'aborted' | 'unknown'> {
-  const { transaction_id: id = null, server_run: server = null } = identity;
+  const { transaction_id: id = null, server = null } = identity;
   // Protection: the outcome of a commit without a response is looked up.
   if (id === null) return 'aborted';
   const text = `SELECT CASE WHEN ${serverRun} = $1 THEN pg_xact_status($2::text::xid8) END AS status`;
