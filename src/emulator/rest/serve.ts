@@ -31,6 +31,9 @@ const scopes = [
   'https://www.googleapis.com/auth/pubsub',
 ];
 
+/** A signed-in gcloud sends its user's token, also to an overridden endpoint. */
+const gcloudAdvice = 'With gcloud, set CLOUDSDK_AUTH_DISABLE_CREDENTIALS=true';
+
 /** Any other code is 500. */
 const httpStatus: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
@@ -113,7 +116,9 @@ export function serveRest(
     answer(request, response).then(
       (json) => send(200, json),
       (error: unknown) => {
-        const { code = status.INTERNAL, details: message, metadata } = wireError('REST', error);
+        const { code = status.INTERNAL, details, metadata } = wireError('REST', error);
+        const isTokenRefused = code === status.UNAUTHENTICATED && request.headers.authorization;
+        const message = isTokenRefused ? `${details}. ${gcloudAdvice}` : details;
         const answered = httpStatus[code] ?? 500;
         send(answered, {
           error: {

@@ -269,16 +269,14 @@ describe('Pub/Sub', () => {
     });
     const authorization = `Bearer ${token}`;
     expect((await publish(emulator.pubsub.address, { authorization })).status).toBe(403);
-    expect(
-      (
-        await post(
-          emulator.firestore.address,
-          `/v1/${database}/documents:commit`,
-          {},
-          { authorization: 'Bearer ya29.x' },
-        )
-      ).status,
-    ).toBe(401);
+    const foreign = await post(
+      emulator.firestore.address,
+      `/v1/${database}/documents:commit`,
+      {},
+      { authorization: 'Bearer ya29.x' },
+    );
+    expect(foreign.status).toBe(401);
+    expect(await foreign.text()).toContain('CLOUDSDK_AUTH_DISABLE_CREDENTIALS=true');
     await emulator.account(email, [{ role: 'roles/pubsub.publisher' }]);
     expect((await publish(emulator.pubsub.address, { authorization })).status).toBe(200);
   });

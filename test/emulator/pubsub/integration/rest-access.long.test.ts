@@ -80,6 +80,12 @@ describe('Pub/Sub over REST, access tokens', () => {
     expect(await published(`bearer ${token}`)).toMatchObject({ status: 200 });
   });
 
+  test('the 401 for the token of a signed-in gcloud names the setting that omits the token', async () => {
+    const message = expect.stringContaining('CLOUDSDK_AUTH_DISABLE_CREDENTIALS=true');
+    const { status, body: answer } = refusal(401, 'UNAUTHENTICATED', message);
+    expect(await published('Bearer ya29.made-up')).toEqual({ status, answer, texts: [] });
+  });
+
   test('only the issuing emulator can resolve a token to its account and scope', () => {
     const token = identity.accessToken({ email, scope: cloud });
     expect(identity.accessOf(token)).toEqual({ email, scope: cloud });
