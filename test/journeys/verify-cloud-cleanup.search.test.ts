@@ -50,7 +50,7 @@ test('a second Ctrl-C keeps the state, and the printed command finishes the clea
   run.expectNothingLeft();
 });
 
-test('an unknown error is not retried, and a failed destroy keeps the state', {
+test('a lasting error fails the third apply, and a failed destroy keeps the state', {
   timeout,
 }, async () => {
   const run = await openVerification({
@@ -69,7 +69,7 @@ test('an unknown error is not retried, and a failed destroy keeps the state', {
   const { code, output } = await run.terminal.attempt(`${command} --yes`);
   expect(code, output).toBe(1);
   expect(run.steps('failed')).toEqual(['apply', 'destroy']);
-  expect(run.report()).not.toContain('Another apply');
+  expect(run.report()).toContain('Attempt 2 of 3 failed');
   expect(printedCommand(output)).toMatch(/terraform -chdir=.* destroy$/);
   expect(run.hasState()).toBe(true);
 });

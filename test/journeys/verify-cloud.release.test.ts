@@ -24,7 +24,7 @@ test('verify:cloud passes after a race for the source bucket, and leaves nothing
   const report = run.report();
   console.log(report);
   expect(run.steps('passed')).toHaveLength(11);
-  expect(report).toContain("Another apply was needed, because the functions raced for Google's");
+  expect(report).toContain('Attempt 1 of 3 failed');
   expect(report).toContain('gcf-v2-sources-PROJECT_NUMBER-europe-west1');
   expect(report).not.toMatch(/Not checked: \(functions\) (subscriptions|push)/);
   expect(report).toMatch(/- Terraform: \d+\.\d+/);

@@ -1,4 +1,5 @@
 import { setTimeout as pause } from 'node:timers/promises';
+import { withAttempts } from './attempts.ts';
 import {
   judge,
   type Message,
@@ -8,10 +9,8 @@ import {
   seconds,
 } from './decide-messages.ts';
 import { names } from './decide-project.ts';
-import { type KnownFailure, retryCausesOf } from './decide-retry.ts';
 import type { Deployment, Inputs } from './deployment.ts';
 import { diagnose } from './doctor.ts';
-import { textOf } from './programs.ts';
 import type { Project } from './project.ts';
 import type { Note, Step } from './steps.ts';
 import { trafficOf } from './traffic.ts';
@@ -24,7 +23,7 @@ export type ChecksParts = {
   readonly inputs: Omit<Inputs, 'timeout_seconds'>;
   /** The longest wait for messages. */
   readonly waitMs: number;
-  /** The pause before a second attempt. */
+  /** The pause before each repeated attempt. */
   readonly pauseMs: number;
   readonly signal: AbortSignal;
 };
@@ -42,22 +41,11 @@ export function checksOf(parts: ChecksParts): readonly Step[] {
   /** Later checks include these messages, and so notice a duplicate that arrives late. */
   const verified: Sent[] = [];
 
-  async function firstApply(note: Note) {
-    const retried: KnownFailure[] = [];
-    for (;;) {
-      try {
-        return await deployment.apply({ ...inputs, timeout_seconds: timeoutSeconds.first }, signal);
-      } catch (error) {
-        const causes = retryCausesOf(textOf(error), retried);
-        if (causes.length === 0) throw error;
-        retried.push(...causes);
-        for (const { cause } of causes) note(`Another apply was needed, because ${cause}.`);
-        note(textOf(error));
-        if (causes.some(({ needsPause }) => needsPause))
-          await pause(pauseMs, undefined, { signal });
-      }
-    }
-  }
+  /** A new API, account or grant takes time to propagate, and Google has many errors for that. */
+  const apply = (timeout_seconds: number, note: Note) =>
+    withAttempts({ maxCount: 3, pauseMs, signal, note }, () =>
+      deployment.apply({ ...inputs, timeout_seconds }, signal),
+    );
 
   async function secondPlan() {
     const changes = await deployment.changes(signal);
@@ -95,7 +83,7 @@ export function checksOf(parts: ChecksParts): readonly Step[] {
   }
 
   async function lowerTimeout(note: Note) {
-    await deployment.apply({ ...inputs, timeout_seconds: timeoutSeconds.lowered }, signal);
+    await apply(timeoutSeconds.lowered, note);
     const { environment } = JSON.parse(await deployment.outputs(signal));
     const timeoutMs = Number(environment.value[names.route].SINK_TIMEOUT_MS);
     if (timeoutMs !== timeoutSeconds.lowered * 1_000)
@@ -106,7 +94,7 @@ export function checksOf(parts: ChecksParts): readonly Step[] {
   return [
     { name: 'init', run: () => deployment.init(signal) },
     { name: 'prepare', needs: 'init', run: project.prepare },
-    { name: 'apply', needs: 'prepare', run: firstApply },
+    { name: 'apply', needs: 'prepare', run: (note) => apply(timeoutSeconds.first, note) },
     { name: 'second plan', needs: 'apply', run: secondPlan },
     { name: 'first delivery', needs: 'apply', run: firstDelivery },
     { name: 'doctor', needs: 'apply', run: doctor },

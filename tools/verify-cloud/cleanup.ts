@@ -1,14 +1,13 @@
-import { setTimeout as pause } from 'node:timers/promises';
+import { withAttempts } from './attempts.ts';
 import { listOf } from './decide-project.ts';
 import type { Deployment } from './deployment.ts';
-import { textOf } from './programs.ts';
 import type { Project } from './project.ts';
 import type { Note, Step } from './steps.ts';
 
 export type CleanupParts = {
   readonly project: Project;
   readonly deployment: Deployment;
-  /** The pause before a second attempt. */
+  /** The pause before each repeated attempt. */
   readonly pauseMs: number;
   readonly signal: AbortSignal;
 };
@@ -16,16 +15,8 @@ export type CleanupParts = {
 /** The steps that end every run. Only Terraform deletes, and only what is in the run's state. */
 export function cleanupOf({ project, deployment, pauseMs, signal }: CleanupParts): readonly Step[] {
   /** Firestore can reject concurrent index changes, and Google's lists lag behind a deletion. */
-  const withRetry = (work: () => Promise<void>) => async (note: Note) => {
-    try {
-      await work();
-    } catch (error) {
-      signal.throwIfAborted();
-      note(`A second attempt was needed. The first failed:\n${textOf(error)}`);
-      await pause(pauseMs, undefined, { signal });
-      await work();
-    }
-  };
+  const withRetry = (work: () => Promise<void>) => (note: Note) =>
+    withAttempts({ maxCount: 2, pauseMs, signal, note }, work);
 
   async function destroy() {
     if (deployment.hasResources()) await deployment.destroy(signal);

@@ -7,7 +7,7 @@ export type Options = {
   readonly isConfirmed: boolean;
   /** The longest wait for messages. */
   readonly waitMs: number;
-  /** The pause before a second attempt. */
+  /** The pause before each repeated attempt. */
   readonly pauseMs: number;
 };
 

@@ -51,7 +51,11 @@ export const isDisabledApi = (error: string): boolean =>
 export type Application = {
   readonly location: string;
   readonly hasServices: boolean;
-  /** Whether the default account already has a role that the module would grant. */
+};
+
+export type AppEngine = {
+  readonly application: Application | undefined;
+  /** First-generation functions also use the default account, so it can have roles without an application. */
   readonly hasBuildRole: boolean;
 };
 
@@ -59,6 +63,7 @@ export type Policy = {
   readonly bindings?: readonly { readonly role: string; readonly members?: readonly string[] }[];
 };
 
+/** Whether App Engine's default account already has a role that the module would grant. */
 export function hasBuildRole(projectId: string, project: Policy, stagingBucket: Policy): boolean {
   const member = `serviceAccount:${projectId}@appspot.gserviceaccount.com`;
   const grants = ({ bindings = [] }: Policy, ...roles: readonly string[]) =>
@@ -79,15 +84,18 @@ export type AppEngineInput = {
 
 /** Never replaces an existing service, or manages an existing grant, which a destroy would revoke. */
 export const appEngineInputOf = (
-  application: Application | undefined,
+  { application, hasBuildRole }: AppEngine,
   region: string,
 ): AppEngineInput => ({
   create: !application,
   location: application?.location ?? region,
   // An application's first service must be the default service.
   service: application?.hasServices ? names.prefix : 'default',
-  grant_default_account: !application?.hasBuildRole,
+  grant_default_account: !hasBuildRole,
 });
+
+const existingRoleNotice = `App Engine's default account already has a role for builds, so this command changes none of its roles.
+If App Engine's build is denied access, see grant_default_account in terraform/README.md.`;
 
 export function announcementOf(projectId: string, region: string, input: AppEngineInput): string {
   const { create, location, service } = input;
@@ -120,6 +128,7 @@ export function announcementOf(projectId: string, region: string, input: AppEngi
         "    App Engine's buckets and images, and possibly a (default) Firestore database",
     ),
     '',
+    ...(input.grant_default_account ? [] : [existingRoleNotice, '']),
     'Allow an hour or more. Google bills the project for what the run uses.',
   ].join('\n');
 }

@@ -55,13 +55,14 @@ export function redact(text: string, secrets: Secrets): string {
 const maxTextLength = 5_000;
 
 export function renderReport({ facts, steps }: Report, secrets: Secrets): string {
-  const block = (text: string) => {
+  const shorten = (text: string) => {
     // A text is cut after redaction, because a part of a secret would not be recognized.
     const safe = redact(text, secrets).trim();
     const rest = safe.length - maxTextLength;
-    const shown = rest > 0 ? `${safe.slice(0, maxTextLength)}\n… ${rest} more characters` : safe;
-    return ['````text', shown, '````', ''];
+    return rest > 0 ? `${safe.slice(0, maxTextLength)}\n… ${rest} more characters` : safe;
   };
+  // Each text has its own limit, so that a long error does not hide the next attempt.
+  const block = (texts: readonly string[]) => ['````text', ...texts.map(shorten), '````', ''];
   return [
     `# verify:cloud ${outcomeOf(steps)}`,
     '',
@@ -79,8 +80,8 @@ export function renderReport({ facts, steps }: Report, secrets: Secrets): string
       .flatMap(({ name, notes, error }) => [
         `## ${name}`,
         '',
-        ...(notes.length > 0 ? block(notes.join('\n')) : []),
-        ...(error === undefined ? [] : ['Error:', '', ...block(error)]),
+        ...(notes.length > 0 ? block(notes) : []),
+        ...(error === undefined ? [] : ['Error:', '', ...block([error])]),
       ]),
   ].join('\n');
 }

@@ -1,6 +1,7 @@
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { AppEngineInput } from './decide-project.ts';
+import { lockProject } from './lock.ts';
 import { outputOf, runProgram } from './programs.ts';
 
 /** The variables of `terraform/variables.tf`. */
@@ -18,6 +19,8 @@ export type Versions = { readonly terraform: string; readonly provider: string }
 export type Deployment = {
   readonly folder: string;
   readonly cleanupCommand: string;
+  /** Keeps other runs away from the folder until this process ends. @throws Refusal */
+  lock(): void;
   /** Whether the state has a resource. */
   hasResources(): boolean;
   versions(): Promise<Versions>;
@@ -43,7 +46,8 @@ export function openDeployment(
   shell: NodeJS.ProcessEnv,
   print: (line: string) => void,
 ): Deployment {
-  const parent = join(repository, '.verify-cloud', projectId);
+  const states = join(repository, '.verify-cloud');
+  const parent = join(states, projectId);
   // The copy is as deep in the repository as the original, so the module's relative path holds.
   const folder = join(parent, 'terraform');
   const env = {
@@ -62,6 +66,7 @@ export function openDeployment(
   return {
     folder,
     cleanupCommand: `terraform -chdir='${folder.replaceAll("'", "'\\''")}' destroy`,
+    lock: () => lockProject(states, projectId),
     hasResources() {
       const file = join(folder, 'terraform.tfstate');
       if (!existsSync(file)) return false;

@@ -28,13 +28,14 @@ async function toolkitVersion(): Promise<string> {
   return git?.code === 0 ? `${version} (${git.stdout.trim()})` : version;
 }
 
-/** Only reads. @throws Error if the run must not start */
+/** Changes nothing in the project. @throws Error if the run must not start */
 async function inspectAndConfirm() {
   const options = optionsOf(process.argv.slice(2), shell);
   const { projectId, region } = options;
   if (!builtFiles.every((file) => existsSync(join(repository, file))))
     throw new Refusal('The toolkit is not built. Run npm run build.');
   const deployment = openDeployment(repository, projectId, shell, print);
+  deployment.lock();
   if (deployment.hasResources())
     throw new Refusal(
       `An earlier run has not finished its cleanup. Run:\n  ${deployment.cleanupCommand}`,
@@ -54,7 +55,7 @@ async function inspectAndConfirm() {
     throw new Refusal(
       `The project already has resources of the toolkit. Use a new project.\n${listOf(existing)}`,
     );
-  const appEngine = appEngineInputOf(await project.application(), region);
+  const appEngine = appEngineInputOf(await project.appEngine(), region);
 
   print(`\n${announcementOf(projectId, region, appEngine)}\n`);
   const emulators = Object.keys(shell).filter(

@@ -1,6 +1,6 @@
 import type { Call } from './decide-messages.ts';
 import {
-  type Application,
+  type AppEngine,
   hasBuildRole,
   isDisabledApi,
   isToolkitResource,
@@ -15,7 +15,7 @@ import { outputOf, runProgram, textOf } from './programs.ts';
 export type Project = {
   gcloudVersion(): Promise<string>;
   number(): Promise<string>;
-  application(): Promise<Application | undefined>;
+  appEngine(): Promise<AppEngine>;
   toolkitResources(): Promise<readonly Resource[]>;
   /** Runs the preparation commands of the deployment guide. */
   prepare(): Promise<void>;
@@ -63,15 +63,15 @@ export function openProject(id: string, shell: NodeJS.ProcessEnv, signal?: Abort
   return {
     gcloudVersion: async () => String((await read('version'))['Google Cloud SDK']),
     number: async () => String((await read('projects describe', id)).projectNumber),
-    async application() {
-      const found = await describeApplication();
-      if (!found) return undefined;
-      const services = await read('app services list');
+    async appEngine() {
       const ofProject = await read('projects get-iam-policy', id);
+      const found = await describeApplication();
+      // The staging bucket is created with the application.
+      if (!found) return { application: undefined, hasBuildRole: hasBuildRole(id, ofProject, {}) };
+      const services = await read('app services list');
       const ofBucket = await read('storage buckets get-iam-policy', `gs://${found.codeBucket}`);
       return {
-        location: found.locationId,
-        hasServices: services.length > 0,
+        application: { location: found.locationId, hasServices: services.length > 0 },
         hasBuildRole: hasBuildRole(id, ofProject, ofBucket),
       };
     },

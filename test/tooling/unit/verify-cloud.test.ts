@@ -19,7 +19,6 @@ import {
   resourceOf,
 } from '../../../tools/verify-cloud/decide-project.ts';
 import { outcomeOf, redact, renderReport } from '../../../tools/verify-cloud/decide-report.ts';
-import { retryCausesOf } from '../../../tools/verify-cloud/decide-retry.ts';
 
 describe('options', () => {
   test.each([
@@ -77,10 +76,14 @@ describe('the project', () => {
     expect(accounts.map(isToolkitResource)).toEqual([false, true]);
   });
 
-  const application = { location: 'us-central', hasServices: true, hasBuildRole: false };
+  const application = { location: 'us-central', hasServices: true };
   const permanent = (found: typeof application | undefined) =>
     /never lets(.*)These also/s.exec(
-      announcementOf('acme-test', 'europe-west1', appEngineInputOf(found, 'europe-west1')),
+      announcementOf(
+        'acme-test',
+        'europe-west1',
+        appEngineInputOf({ application: found, hasBuildRole: false }, 'europe-west1'),
+      ),
     )?.[1];
 
   test('the announcement names only the permanent resources that this run creates', () => {
@@ -90,7 +93,7 @@ describe('the project', () => {
   });
 
   test('an existing service and an existing grant are left alone', () => {
-    expect(appEngineInputOf({ ...application, hasBuildRole: true }, 'europe-west1')).toEqual({
+    expect(appEngineInputOf({ application, hasBuildRole: true }, 'europe-west1')).toEqual({
       create: false,
       location: 'us-central',
       service: 'ptk-verify',
@@ -106,15 +109,6 @@ describe('the project', () => {
       hasBuildRole('acme-test', policy('roles/logging.logWriter', 'other@example.com'), {}),
     ]).toEqual([true, true, false, false]);
   });
-});
-
-test('only a known failure justifies another apply, and only once', () => {
-  const race = 'Error 409: Could not create\nbucket gcf-v2-sources-1-europe-west1';
-  const causes = retryCausesOf(race, []);
-  expect(causes).toMatchObject([{ needsPause: false }]);
-  expect(retryCausesOf(race, causes)).toEqual([]);
-  expect(retryCausesOf('Service account a@b.c does not exist', causes)).toHaveLength(1);
-  expect(retryCausesOf('Error 409: Database already exists', [])).toEqual([]);
 });
 
 describe('messages', () => {
