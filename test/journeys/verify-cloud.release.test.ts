@@ -8,13 +8,15 @@ import { command, openVerification, timeout } from './support/verify-cloud.ts';
 const answering = (answer: string) =>
   `python3 -c 'import os, pty, sys; sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))' ${command} <<<${answer}`;
 
-test('verify:cloud passes after a race for the source bucket, and leaves nothing', {
+test('verify:cloud passes after an error in each of its two applies, and leaves nothing', {
   timeout,
 }, async () => {
   let functions = 0;
   const run = await openVerification({
     beforeFunction() {
-      if (++functions > 1) return;
+      // The first three calls create the two functions, and the fourth lowers the timeout.
+      if (++functions === 4) throw new ApiError('503: The service is unavailable');
+      if (functions > 1) return;
       const bucket = `gcf-v2-sources-${projectNumber}-europe-west1`;
       throw new ApiError(`409: Could not create bucket ${bucket} in projects/${projectId}`);
     },
@@ -24,7 +26,7 @@ test('verify:cloud passes after a race for the source bucket, and leaves nothing
   const report = run.report();
   console.log(report);
   expect(run.steps('passed')).toHaveLength(11);
-  expect(report).toContain('Attempt 1 of 3 failed');
+  expect(report).toMatch(/## apply\n.*Attempt 1 of 3.*## lower timeout\n.*Attempt 1 of 3.*503/s);
   expect(report).toContain('gcf-v2-sources-PROJECT_NUMBER-europe-west1');
   expect(report).not.toMatch(/Not checked: \(functions\) (subscriptions|push)/);
   expect(report).toMatch(/- Terraform: \d+\.\d+/);

@@ -1,8 +1,8 @@
 import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, test } from 'vitest';
-import { until } from '../../support/time/until.ts';
-import { commandFor, openScriptedCloud } from '../support/scripted-cloud.ts';
+import { until } from '../support/time/until.ts';
+import { commandFor, openScriptedCloud } from './support/scripted-cloud.ts';
 
 const command = commandFor('acme-test');
 const longPause = { waitSeconds: 99_999 };

@@ -2,8 +2,8 @@ import { cpSync, readdirSync, readFileSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Policy } from '../../../tools/verify-cloud/decide-project.ts';
 import type { Inputs } from '../../../tools/verify-cloud/deployment.ts';
-import type { StandIn } from '../../journeys/support/stand-ins.ts';
-import { emptyFolder, openTerminal } from '../../journeys/support/terminal.ts';
+import type { StandIn } from './stand-ins.ts';
+import { emptyFolder, openTerminal } from './terminal.ts';
 
 const repository = join(import.meta.dirname, '../../..');
 
