@@ -85,7 +85,7 @@ export function createOutboxFlush(given: RuntimeRelayParts, own: OwnEntries) {
     let lowest = committed ? undefined : await lowestPending();
     let last = committed ?? (lowest && (await targetOf(stream, lowest)));
     for (let waits = 0; last && !(lowest && isAfter(lowest, last)) && !signal.aborted; ) {
-      const turn = await relayStream(stream, signal);
+      const turn = await relayStream(stream, signal, last);
       if (turn) turns.push(turn);
       else await backOff(waits++);
       if (turn?.failed) return;

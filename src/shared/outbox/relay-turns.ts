@@ -10,6 +10,7 @@ import { versionOrAbsent } from '../core/records.ts';
 import { withStoreClock, withStoreTimeouts } from '../core/time.ts';
 import {
   decideRelay,
+  isAfter,
   type Position,
   planRelay,
   type RelayLease,
@@ -120,7 +121,8 @@ interface HeldStream {
  * @param isAsked for explicitly requested streams: every pending entry is due, even if it has just
  * failed
  * @returns a function that runs one turn of a stream. It resolves to `undefined` if another relay
- * holds the stream, or the lowest entry is in back-off or left to its writer
+ * holds the stream, or the lowest entry is in back-off or left to its writer. With `needed`, the turn
+ * ends once no entry up to that position is pending
  */
 export function createStreamRelay(parts: TurnParts, isAsked = false) {
   const { streams, publisher, mark, system, log, relayLeaseMs: leaseMs } = parts;
@@ -201,6 +203,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     turn: RelayTurn,
     { isHeld, firstPage }: HeldStream,
     signal?: AbortSignal,
+    needed?: Position,
   ): Promise<number> => {
     const untilMs = clock.monotonicMs() + turnMs;
     let restMs = 0;
@@ -235,6 +238,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
       const { pending } = page;
       ({ readAtMs } = page);
       const entries = pending.map(({ entry }) => entry);
+      if (needed && entries[0] && isAfter(entries[0], needed)) return 0;
       const plan = planRelay(entries, clock.nowMs() + earlyMs);
       turn.isWaiting = plan.kind === 'wait' && entries.length > 0;
       if (plan.kind === 'wait') return plan.restMs;
@@ -246,7 +250,11 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     return 0;
   };
 
-  return async (stream: string, signal?: AbortSignal): Promise<RelayTurn | undefined> => {
+  return async (
+    stream: string,
+    signal?: AbortSignal,
+    needed?: Position,
+  ): Promise<RelayTurn | undefined> => {
     // Taking the lease would hold up the relay that may publish the stream.
     if (parts.denials?.hasAny() || parts.headStart?.mayApplyTo(stream)) {
       const [lowest] = await streams.pending(stream, 1);
@@ -258,7 +266,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
     const turn = emptyTurn();
     let restMs = 0;
     try {
-      restMs = await drain(stream, turn, held, signal);
+      restMs = await drain(stream, turn, held, signal, needed);
       return turn;
     } finally {
       // `restMs` is written even if it is 0, because a put keeps omitted fields.

@@ -44,3 +44,20 @@ test.each([-1, 1])(
     expect(others).toBeLessThan(20);
   },
 );
+
+test("a transaction's flush leaves later entries alone if another relay has published its own", async () => {
+  const { store, publisher } = open();
+  const { streams, relayLeases } = store;
+  const parts = { system, log: silentLog, streams, leases: asRelayLeases(relayLeases), publisher };
+  const writes = createOwnWrites();
+  const recorded = createOutbox({ ...parts, streams: writes.recording(store).streams });
+  const own = await store.transaction(async (transaction) => {
+    await recorded.add(transaction, draft('own'));
+    return writes.of(transaction).entries;
+  });
+  const flush = () => createOutboxFlush(parts, own).all(new AbortController().signal, () => {});
+  await flush();
+  await store.transaction((transaction) => createOutbox(parts).add(transaction, draft('later')));
+  await flush();
+  expect(publisher.published.map(({ message }) => message.attributes['ptk-key'])).toEqual(['own']);
+});

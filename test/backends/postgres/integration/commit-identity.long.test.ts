@@ -4,6 +4,7 @@ import { afterAll, beforeAll, expect, test } from 'vitest';
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
+import { begun } from '../../../support/databases/postgres-connections.ts';
 import { newSchema } from '../../../support/databases/postgres-stores.ts';
 import { startPostgresServer } from '../../../support/servers/postgres-server.ts';
 import { connections } from '../../../support/setups/connected.ts';
@@ -33,6 +34,15 @@ beforeAll(async () => {
 });
 afterAll(() => pool.end().finally(() => server.stop()));
 
+async function connected() {
+  const database = postgres(pool, { schema: newSchema() }) as never;
+  const ptk = (await connectedAnew({ database })) as Toolkit<never> as Toolkit<pg.PoolClient>;
+  await ptk.subscribe('payments', () => {});
+  return ptk;
+}
+
+const resetStatistics = () => pool.query("select pg_stat_reset_shared('bgwriter')");
+
 test.each([
   [['publish'], 0],
   [['reset', 'publish'], 0],
@@ -43,9 +53,7 @@ test.each([
 ])(
   'a lost commit is resolved after the steps %j, with %d queries for its id',
   async (steps, queries) => {
-    const database = postgres(pool, { schema: newSchema() }) as never;
-    const ptk = (await connectedAnew({ database })) as Toolkit<never> as Toolkit<pg.PoolClient>;
-    await ptk.subscribe('payments', () => {});
+    const ptk = await connected();
     const publish = (transaction: pg.PoolClient) =>
       ptk.publish('payments', { stream: 's', key: randomUUID(), text: 'paid' }, { transaction });
     // The connection has then served a transaction before the reset.
@@ -55,7 +63,7 @@ test.each([
       for (const step of steps)
         if (step === 'publish') await publish(transaction);
         else if (step === 'write') await transaction.query('select pg_current_xact_id()');
-        else await pool.query("select pg_stat_reset_shared('bgwriter')");
+        else await resetStatistics();
       wire.losesCommit = true;
       return 'committed';
     });
@@ -63,3 +71,21 @@ test.each([
     expect([result, wire]).toEqual(['committed', { losesCommit: false, identityQueries: queries }]);
   },
 );
+
+test('a lost commit is resolved if the statistics are reset while its write waits for a lock', async () => {
+  const ptk = await connected();
+  const publish = (transaction: pg.PoolClient) =>
+    ptk.publish('payments', { key: 'same', text: 'paid' }, { transaction });
+  const other = await begun(pool);
+  await publish(other.client);
+  const committing = ptk.transaction(async (transaction) => {
+    await publish(transaction);
+    wire.losesCommit = true;
+    return 'committed';
+  });
+  const waiting = () => pool.query('select from pg_locks where not granted');
+  await expect.poll(waiting).toMatchObject({ rowCount: 1 });
+  await resetStatistics();
+  await other.rollback();
+  expect([await committing, wire.losesCommit]).toEqual(['committed', false]);
+});

@@ -1,7 +1,7 @@
 import type { Clock } from '../../../core/ports.ts';
 import { pause } from '../../../core/time.ts';
 import type { Driver, Row, Statement } from '../connection/driver.ts';
-import { prepared, raw, type Sql, sql } from '../sql.ts';
+import { prepared, raw, type Sql, sql, statementOf } from '../sql.ts';
 
 /**
  * Identifies one run of one server. After a crash or a failover, a new transaction may get the id
@@ -28,8 +28,14 @@ export const identifyTransaction: Statement = {
 /** Extends a write that returns `transactionIdColumn` to the columns of `identifyTransaction`. */
 export function identifying(write: Sql): Sql {
   const { queries, main = write } = write.clauses ?? {};
+  // Postgres runs a query that nothing reads last, and that query may wait for a lock.
+  const names = queries
+    ? statementOf(queries).text.matchAll(/(\w+) AS \(\s*(?:INSERT|UPDATE) /g)
+    : [];
+  const areWritten = [...names].map(([, name]) => ` AND (SELECT count(*) FROM ${name}) >= 0`);
   const extended = sql`WITH ${queries ? sql`${queries}, ` : raw('')}ptk_rows AS (${main})
-    SELECT ptk_rows.*, ${raw(serverRun)} AS server FROM ptk_rows, ${raw(freshStatistics)}`;
+    SELECT ptk_rows.*, ${raw(serverRun)} AS server FROM ptk_rows, ${raw(freshStatistics)}
+    WHERE true${raw(areWritten.join(''))}`;
   return write.isPrepared ? prepared(extended) : extended;
 }
 
