@@ -98,10 +98,12 @@ const group = publish({ ...first, workMs: 3_000 }, second, { ...third, failures:
 
 const fifo = define({
   stream: { calls: [publish(first), publish(second, third)] },
-  'compact stream': {
-    stores: ['firestore'],
+  'compact stream': { numbering: 'compact', calls: [publish(first), publish(second, third)] },
+  'compact transactional stream': {
+    stores: ['postgres'],
     numbering: 'compact',
-    calls: [publish(first), publish(second, third)],
+    handler: { transaction, retry: true },
+    calls: [call('ptk.transaction', [first, { ...second, failures: ['error'] }, third])],
   },
   'transactional stream': { handler: { transaction }, calls: [publish(first, second)] },
   parking: { calls: firstComesLast },

@@ -31,6 +31,7 @@ function optionsOf(args: readonly string[]) {
       sample: { type: 'string' },
       laps: { type: 'string', default: '1' },
       busy: { type: 'boolean', default: false },
+      compact: { type: 'boolean', default: false },
       planted: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
     },
@@ -124,7 +125,9 @@ export const suites: Readonly<Record<string, CrashTest>> = {
   fifo: crashTestOf(matrix(scenariosByFeature.fifo, ['firestore'])),
   delay: crashTestOf(matrix(scenariosByFeature.delay, ['firestore'])),
   postgres: crashTestOf(matrix(scenarios, ['postgres'])),
-  'postgres-faults': crashTestOf(async (world, { seed, laps, busy }) => [
-    await (busy ? runBusyLoad : runLoad)(world, seed, laps),
-  ]),
+  'postgres-faults': crashTestOf(async (world, { seed, laps, busy, compact }) => {
+    if (busy && compact) throw new Error('--busy publishes without the toolkit; remove --compact');
+    const numbering = compact ? 'compact' : undefined;
+    return [await (busy ? runBusyLoad(world, seed, laps) : runLoad(world, seed, laps, numbering))];
+  }),
 };

@@ -1,4 +1,4 @@
-import { isCut } from '../case.ts';
+import { isCut, type Scenario } from '../case.ts';
 import { loadOf } from '../load-scenario.ts';
 import { runFleet } from './fleet.ts';
 import { advanceUntil } from './progress.ts';
@@ -7,7 +7,12 @@ import type { Worker } from './worker-process.ts';
 import type { World } from './world.ts';
 
 /** Several workers compete for a random workload on Postgres, and meet one fault after another. */
-export function runLoad(world: World, seed: number, laps: number): Promise<Report> {
+export function runLoad(
+  world: World,
+  seed: number,
+  laps: number,
+  numbering: Scenario['numbering'],
+): Promise<Report> {
   const { scenario, waves } = loadOf(seed, laps);
   world.emulator.faults.replace([
     { kind: 'duplicate', probability: 0.1 },
@@ -16,18 +21,22 @@ export function runLoad(world: World, seed: number, laps: number): Promise<Repor
     { kind: 'answer-lost', rpc: 'Publisher.Publish', probability: 0.02 },
   ]);
 
-  return runFleet(world, scenario, async ({ trial, workers, inject }) => {
-    const { id, journal } = trial;
-    const stops = () => journal.read('fault').filter(({ kind }) => !isCut(kind)).length;
-    for (const { victim: index, fault, cuts } of waves) {
-      const victim = workers[index] as Worker;
-      for (const worker of workers) for (const cut of cuts) await worker.call('arm', id, cut);
-      const before = stops();
-      await victim.call('arm', id, fault);
+  return runFleet(
+    world,
+    { ...scenario, ...(numbering && { numbering }) },
+    async ({ trial, workers, inject }) => {
+      const { id, journal } = trial;
+      const stops = () => journal.read('fault').filter(({ kind }) => !isCut(kind)).length;
+      for (const { victim: index, fault, cuts } of waves) {
+        const victim = workers[index] as Worker;
+        for (const worker of workers) for (const cut of cuts) await worker.call('arm', id, cut);
+        const before = stops();
+        await victim.call('arm', id, fault);
+        journal.write({ is: 'wave' });
+        await advanceUntil(world, [trial], () => stops() > before);
+        await inject(victim, fault);
+      }
       journal.write({ is: 'wave' });
-      await advanceUntil(world, [trial], () => stops() > before);
-      await inject(victim, fault);
-    }
-    journal.write({ is: 'wave' });
-  });
+    },
+  );
 }

@@ -6,7 +6,7 @@ import { sampleFigures, sound, timeout } from '../support/crash-test.ts';
 test('on Postgres, every scenario keeps its guarantees under faults of workers, connections and the server', {
   timeout,
 }, async () => {
-  const size = searchSize({ usual: 32, search: 100 });
+  const size = searchSize({ usual: 34, search: 100 });
   const figures = await sampleFigures('postgres', size);
   expect(figures).toMatchObject(sound);
   expect(Object.keys(figures.faults)).toEqual(
