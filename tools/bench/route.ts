@@ -27,8 +27,8 @@ const labels = {
 type Name = keyof typeof labels;
 
 /** Starts a function with a sink of its own, and warms the function up. */
-async function startSide(name: Name, env: Environment) {
-  const sink = await startSink();
+async function startSide(name: Name, env: Environment, latencyMs: number) {
+  const sink = await startSink(latencyMs);
   const variables = { ...env, SINK: sink.url, CONSUMER: name };
   const plan =
     name === 'forward'
@@ -85,7 +85,8 @@ async function createSubscription({ PUBSUB_EMULATOR_HOST: apiEndpoint = '' }: En
 
 /**
  * The route function with an HTTP sink and 64 streams, beside a function that only forwards to such
- * a sink. `--latency-ms` is added to each round trip to the store.
+ * a sink. `--latency-ms` is added to each round trip to the store, and makes the sinks take a
+ * varying time.
  */
 export const benchmark: Benchmark = async (args) => {
   const options = {
@@ -109,9 +110,9 @@ export const benchmark: Benchmark = async (args) => {
     await migrate({ ...env, ...onPostgres });
     const resumeLatency = suspendLatency();
     const sides = [
-      await startSide('forward', env),
-      await startSide('postgres', { ...env, ...onPostgres }),
-      await startSide('firestore', env),
+      await startSide('forward', env, latencyMs),
+      await startSide('postgres', { ...env, ...onPostgres }, latencyMs),
+      await startSide('firestore', env, latencyMs),
     ];
     resumeLatency();
     for (let repeat = 0; repeat < repeats; repeat++)

@@ -16,6 +16,7 @@ export type Round = {
   readonly warmUp: number;
   readonly server: Server;
   readonly workers: number;
+  readonly latencyMs: number;
   /** The variables that lead workers to the emulator. */
   readonly env: Readonly<Record<string, string>>;
   readonly profile: boolean;
@@ -42,8 +43,9 @@ async function untilAll({ name, messages }: Backlog, count: () => Promise<number
 
 /** @returns the handler calls, once each message has had one */
 async function drain(workers: readonly Child<WorkerApi>[], round: Round): Promise<Call[]> {
-  const { part, row, backlog, warmUp, server, env, profile } = round;
-  const assignment = { part, row: row.name, env, target: { ...backlog, url: server.workerUrl } };
+  const { part, row, backlog, warmUp, server, latencyMs, env, profile } = round;
+  const target = { ...backlog, url: server.workerUrl };
+  const assignment = { part, row: row.name, latencyMs, env, target };
   const resumeLatency = suspendLatency();
   await Promise.all(workers.map((worker) => worker.call('work', assignment)));
   const calls: Call[] = [];

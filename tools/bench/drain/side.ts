@@ -10,6 +10,6 @@ export type Side = {
   readonly isOrdered?: boolean;
   /** Publishes the whole backlog. */
   fill(target: Target): Promise<void>;
-  /** Starts a consumer, whose handler writes a row per message and then calls `onHandled`. */
-  work(target: Target, onHandled: (ids: readonly number[]) => void): Promise<Close>;
+  /** Starts a consumer, whose handler writes a row per message and then awaits `onHandled`. */
+  work(target: Target, onHandled: (ids: readonly number[]) => Promise<void>): Promise<Close>;
 };

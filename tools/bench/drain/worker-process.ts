@@ -1,6 +1,7 @@
 import { flushCompileCache } from 'node:module';
 import { serve } from '../connect/workers/child.ts';
 import { nowMs } from '../connect/workers/instance.ts';
+import { handlerWait } from '../measure/handler-time.ts';
 import { printOwnProfile } from '../measure/own-profile.ts';
 import { parts } from './parts.ts';
 import type { Close, Target } from './side.ts';
@@ -12,6 +13,7 @@ type Assignment = {
   readonly part: string;
   readonly row: string;
   readonly target: Target;
+  readonly latencyMs: number;
   readonly env: Readonly<Record<string, string>>;
 };
 
@@ -21,15 +23,19 @@ let usedUs = 0;
 let close: Close | undefined;
 let profile: Promise<void> | undefined;
 
-function onHandled(ids: readonly number[]): void {
+function recordCall(ids: readonly number[]): void {
   const { user, system } = process.cpuUsage();
   calls.push({ ids, atMs: nowMs(), cpuUs: user + system - usedUs });
   usedUs = user + system;
 }
 
 const api = {
-  async work({ part, row, target, env }: Assignment) {
+  async work({ part, row, target, latencyMs, env }: Assignment) {
     Object.assign(process.env, env);
+    const onHandled = async (ids: readonly number[]) => {
+      await handlerWait(latencyMs);
+      recordCall(ids);
+    };
     close = await parts[part]?.rows.find(({ name }) => name === row)?.side.work(target, onHandled);
   },
   takeCalls: () => calls.splice(0),

@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { isWhole } from '../function/load.ts';
+import { handlerWait } from '../measure/handler-time.ts';
 
 export interface Sink {
   readonly url: string;
@@ -9,8 +10,11 @@ export interface Sink {
   verify(): void;
 }
 
-/** A sink that answers at once. Node's own HTTP server would take a large share of the two cores. */
-export async function startSink(): Promise<Sink> {
+/**
+ * A sink that answers at once, or after a varying time in a run with latency. Node's own HTTP server
+ * would take a large share of the two cores.
+ */
+export async function startSink(latencyMs = 0): Promise<Sink> {
   const lastOf = new Map<string, number>();
   let calls = 0;
   let fault: string | undefined;
@@ -25,11 +29,12 @@ export async function startSink(): Promise<Sink> {
   const server = createServer({ noDelay: true }, (socket) => {
     let request = '';
     socket.setEncoding('latin1').on('error', () => {});
-    socket.on('data', (chunk: string) => {
+    socket.on('data', async (chunk: string) => {
       request += chunk;
       if (!isWhole(request)) return;
       receive(request);
       request = '';
+      await handlerWait(latencyMs);
       socket.write('HTTP/1.1 204 No Content\r\n\r\n');
     });
   });

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
+import { handlerMsAt } from '../../measure/handler-time.ts';
 import type { Fleet } from './fleet.ts';
 import { nowMs, openInstance, type Servers } from './instance.ts';
 import { concurrently, type Load, type Send, timingOf } from './loads.ts';
@@ -6,6 +7,7 @@ import { type Handled, type Sent, verify } from './verify.ts';
 
 export type Round = {
   readonly servers: Servers;
+  readonly latencyMs: number;
   readonly load: Load;
   readonly transaction: boolean;
   readonly workerCount: number;
@@ -23,7 +25,7 @@ let rounds = 0;
 
 /** Publishes a load from this process to the workers of a new subscription, and verifies it. */
 export async function runRound(fleet: Fleet, round: Round): Promise<Result> {
-  const { servers, load, transaction, workerCount, scale } = round;
+  const { servers, latencyMs, load, transaction, workerCount, scale } = round;
   const name = `workers${++rounds}x`;
   const workers = fleet.nextWorkers(workerCount);
   const options = { transaction, ...(load.concurrency && { concurrency: load.concurrency }) };
@@ -35,12 +37,12 @@ export async function runRound(fleet: Fleet, round: Round): Promise<Result> {
   const handled: Handled[] = [];
 
   const sender =
-    (prefix: string, handlerMs = 0): Send =>
+    (prefix: string, handlerMsOf = () => 0): Send =>
     (number) => {
       const stream = `${prefix}-${number}`;
       const index = sent.get(stream) ?? 0;
       sent.set(stream, index + 1);
-      const json: Sent = { stream, index, handlerMs, sentMs: nowMs() };
+      const json: Sent = { stream, index, handlerMs: handlerMsOf(), sentMs: nowMs() };
       return publisher.ptk.publish(name, { stream, key: `${stream}-${index}`, json });
     };
 
@@ -75,7 +77,8 @@ export async function runRound(fleet: Fleet, round: Round): Promise<Result> {
   await untilHandled();
   const warmUpCount = handled.length;
   const before = await operations();
-  await load.publish(sender(name, load.handlerMs), scale);
+  const handlerMsOf = () => (load.handlerMs ?? 0) + handlerMsAt(latencyMs);
+  await load.publish(sender(name, handlerMsOf), scale);
   await untilHandled();
   const after = await operations();
   await Promise.all([publisher.close(), ...workers.map((worker) => worker.call('close'))]);

@@ -67,7 +67,14 @@ export function createWorkerParts() {
 async function warmUp(fleet: Fleet, { store, transaction }: WorkerRow, scale: number) {
   const servers = await fleet.serversOf(store, 0);
   for (const workerCount of [...Array(fleetSize).fill(1), fleetSize])
-    await runRound(fleet, { servers, transaction, load: loads.Busy, workerCount, scale });
+    await runRound(fleet, {
+      servers,
+      latencyMs: 0,
+      transaction,
+      load: loads.Busy,
+      workerCount,
+      scale,
+    });
 }
 
 /** Prints all medians of a row. @returns those of its main figure and operations, and the ratios */

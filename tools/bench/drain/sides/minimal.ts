@@ -39,7 +39,7 @@ export const minimal = <Transaction>(
       const position = isOrdered ? positionOf(target, id) : undefined;
       const handle = async (transaction?: Transaction) => {
         await store.insert([id], transaction);
-        onHandled([id]);
+        await onHandled([id]);
       };
       const once = () => guard.once(keyOf(target, id), handle, position);
       await (position ? inOrder(position, once) : once());

@@ -33,7 +33,7 @@ export const graphileWorker: Side = {
         async [target.name](payload) {
           const ids = [(payload as Job).id];
           await store.insert(ids);
-          onHandled(ids);
+          await onHandled(ids);
         },
       },
     });
@@ -73,7 +73,7 @@ export const pgBoss: Side = {
     await boss.work<Job, void, typeof options>(name, options, async (jobs, transaction) => {
       const ids = jobs.map(({ data }) => data.id);
       await transaction.executeSql(insertEffects, [ids]);
-      onHandled(ids);
+      await onHandled(ids);
     });
     return () => boss.stop();
   },
@@ -103,7 +103,7 @@ export const bullmq: Side = {
     const [store, connection] = await Promise.all([redisStore(target), connectIoredis(target.url)]);
     const handle = async ({ data }: { data: Job }) => {
       await store.insert([data.id]);
-      onHandled([data.id]);
+      await onHandled([data.id]);
     };
     const worker = new Worker<Job>(target.name, handle, { connection, concurrency: 100 });
     return () => worker.close().then(() => Promise.all([connection.quit(), store.close()]));

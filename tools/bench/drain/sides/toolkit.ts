@@ -34,7 +34,7 @@ export const toolkit = <Transaction>(
     const handle = async (messages: readonly { json(): unknown }[], transaction?: Transaction) => {
       const ids = messages.map((message) => (message.json() as Job).id);
       await store.insert(ids, transaction);
-      onHandled(ids);
+      await onHandled(ids);
     };
     const { name } = target;
     if (mode === 'lease') await ptk.subscribe(name, (message) => handle([message]));
