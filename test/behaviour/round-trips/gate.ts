@@ -1,5 +1,6 @@
-import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises';
-import { hangMs } from '../../support/time/until.ts';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { system } from '../../../src/shared/core/time.ts';
+import { hangMs, until } from '../../support/time/until.ts';
 
 /** A request that has been sent to the database. */
 export interface Call {
@@ -28,6 +29,14 @@ export const resolvedMark = '(resolved)';
 
 /** More turns of the event loop than the toolkit ever lets pass before it sends a call. */
 const quietTurns = 20;
+const { after } = system.clock;
+
+async function turns(): Promise<void> {
+  for (let turn = 0; turn < quietTurns; turn++) await nextTurn();
+}
+
+/** Timers of one length fire in order, so this follows every timer with which a client yields. */
+const afterShortestTimers = () => new Promise<void>((resolve) => void after(1, resolve));
 
 /** Counts sequential round trips without a clock: one round releases every pending response. */
 export function createGate(): Gate {
@@ -46,7 +55,9 @@ export function createGate(): Gate {
     for (let seen = -1; seen !== activity; ) {
       seen = activity;
       await Promise.all(pending);
-      for (let turn = 0; turn < quietTurns; turn++) await nextTurn();
+      await turns();
+      await afterShortestTimers();
+      await turns();
     }
   }
 
@@ -67,6 +78,7 @@ export function createGate(): Gate {
         hasEnded = true;
       });
       work.catch(() => {});
+      const mayContinue = () => held.length > 0 || (hasEnded && isDone());
       const giveUpAtMs = performance.now() + hangMs;
       try {
         while (performance.now() < giveUpAtMs) {
@@ -74,7 +86,8 @@ export function createGate(): Gate {
           await untilQuiet();
           const round = held.splice(0);
           if (round.length === 0 && isLast) return await work.then(() => recorded);
-          if (round.length === 0) await sleep(1);
+          if (round.length === 0)
+            await until('the path sends a call or ends', mayContinue, hangMs, 1);
           else
             recorded.push(
               round
