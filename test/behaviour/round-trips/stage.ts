@@ -31,7 +31,8 @@ export interface Stage {
 
 export async function openStage(database: DatabaseName, gate: Gate): Promise<Stage> {
   const projectId = newProjectId();
-  const emulator = await startEmulator({ time: manualTime() });
+  // A function on Postgres has the real clock, and must not take a stream as older than its subscription.
+  const emulator = await startEmulator({ time: manualTime(Date.now() + 3_600_000) });
   const closers: (() => unknown)[] = [() => emulator.close()];
   const queue = `projects/${projectId}/locations/local/queues/ptk`;
   const schema = database === 'postgres' ? schemaOf(projectId) : undefined;
@@ -60,7 +61,9 @@ export async function openStage(database: DatabaseName, gate: Gate): Promise<Sta
         queues: [queue],
         log: { debug() {}, info() {}, warn: console.warn, error: console.error },
         // Only `write` uses the transaction, so both databases share one type of connection.
-        ...(schema && { database: postgres(newPool({ max: poolSize, idleTimeoutMillis: 0 }), { schema }) as never }),
+        ...(schema && {
+          database: postgres(newPool({ max: poolSize, idleTimeoutMillis: 0 }), { schema }) as never,
+        }),
         ...options,
       });
       closers.push(() => ptk.close());

@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../../src/connect/api.ts';
-import { numberings } from '../../support/databases/database-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { searchSize, seed } from '../../support/runner/seed.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
@@ -31,7 +30,7 @@ test('deployments that overlap and change numbering and transaction handle each 
 
   for (const [index, { numbering, transaction }] of deployments.entries()) {
     const ptk = await connected({
-      numbering: numberings.includes(numbering) ? numbering : 'outbox',
+      numbering,
     });
     const book: TransactionHandler = async (message, context) => {
       const [stream = '', n] = [message.attributes['ptk-stream'], Number(message.text())];

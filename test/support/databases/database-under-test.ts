@@ -21,10 +21,7 @@ export type Project = Pick<Toolkit, 'projectId' | 'firestore'>;
 export const onPostgres = inject('database') === 'postgres';
 export const onFirestore = !onPostgres;
 
-/** The values of the option `numbering` that the database supports. */
-export const numberings: readonly ('outbox' | 'compact')[] = onPostgres
-  ? ['outbox']
-  : ['outbox', 'compact'];
+export const numberings = ['outbox', 'compact'] as const;
 
 /**
  * The options that make `connect` use a project's database. On Postgres each call has a new pool,

@@ -14,8 +14,8 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/terraform/roles.release.test.ts':
     'It is about the roles that Terraform grants on Firestore',
   'test/operations/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
-  'test/outbox/integration/compact-streams.long.test.ts': 'Postgres has no compact streams',
-  'test/failures/integration/redrive-compact.long.test.ts': 'Postgres has no compact streams',
+  'test/outbox/integration/compact-streams.long.test.ts':
+    'Only Firestore keeps messages in counters',
 };
 
 /** Whether a test file runs a second time, with Postgres as its database. */
