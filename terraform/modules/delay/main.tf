@@ -2,8 +2,10 @@ locals {
   has_app_engine = var.app_engine != null
 
   # A deleted name stays taken for days, so a new generation has other names.
-  names    = [for index in range(var.queues.count + var.queues.draining) : "${var.name}-${var.queues.generation}-${index}"]
-  all      = [for name in local.names : google_cloud_tasks_queue.this[name].id]
+  names = [for index in range(var.queues.count + var.queues.draining) : "${var.name}-${var.queues.generation}-${index}"]
+
+  # A new queue's `id` is unknown in the plan, and the provider fails to update a function that has an unknown variable.
+  all      = [for name in local.names : "projects/${var.project_id}/locations/${var.region}/queues/${google_cloud_tasks_queue.this[name].name}"]
   active   = slice(local.all, 0, var.queues.count)
   draining = slice(local.all, var.queues.count, length(local.all))
 
