@@ -219,6 +219,12 @@ export const pipelineCase = (dedup: 'firestore' | 'redis'): Case => ({
   variables: { project_id: projectId, dedup },
 });
 
+export const valkeyExampleCase: Case = {
+  name: 'valkey',
+  folder: 'examples/dedup-redis',
+  variables: { project_id: projectId, engine: 'valkey' },
+};
+
 /** The root module, with the variables that change the most resources. */
 export const rootCases: readonly Case[] = [
   { name: 'defaults', folder: '.', variables: { project_id: projectId } },

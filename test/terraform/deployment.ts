@@ -19,7 +19,7 @@ export type Deployment = {
   /** Applies the plan of the last call of `changes`. */
   applyChanges(): Promise<readonly string[]>;
   destroy(): Promise<readonly string[]>;
-  /** What is still in the state or in the project. */
+  /** What is still in the state, or in the simulated provider's project. */
   leftovers(): Promise<readonly string[]>;
 };
 
@@ -32,7 +32,7 @@ export function deploymentOf(
   binary: string,
   root: string,
   { folder, variables }: Case,
-  provider: Provider,
+  provider: Pick<Provider, 'env'> & Partial<Pick<Provider, 'cloud'>>,
 ): Deployment {
   // Variables of the environment need no quoting, and one that the root does not know is ignored.
   const given = Object.fromEntries(
@@ -86,7 +86,9 @@ export function deploymentOf(
       const inState = stdout.split('\n').filter((line) => line !== '' && !line.includes('data.'));
       return [
         ...inState.map((address) => `${address} is in the state`),
-        ...provider.cloud.all().map(({ type, values }) => `${type} ${String(values.id)} is there`),
+        ...(provider.cloud?.all() ?? []).map(
+          ({ type, values }) => `${type} ${String(values.id)} is there`,
+        ),
       ];
     },
   };

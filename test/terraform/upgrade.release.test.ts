@@ -1,9 +1,5 @@
 /** @module-tag git-history */
-import { execFileSync } from 'node:child_process';
-import { cpSync, globSync, rmSync } from 'node:fs';
-import { dirname, join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { commitOf } from '../../tools/simulate/toolkit/released-versions.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import {
   billingRoute,
@@ -18,6 +14,7 @@ import {
 } from './cases.ts';
 import { deploymentOf, sentence } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
+import { installRelease, upgradeModules } from './released-modules.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { copyOf, treeOfRepository } from './workspace.ts';
 
@@ -33,18 +30,12 @@ const example = (name: string): Case => ({
  * of that release, as a user's configuration would.
  */
 async function upgraded(one: Case, version: '0.3.0' | '0.4.0' | '0.5.0' = '0.3.0') {
-  const today = copyOf(treeOfRepository);
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({
     existing: [existingSecret, ...(one.existing ?? [])],
   });
-  onTestFinished(() => provider.close().finally(remove).finally(today.remove));
-  rmSync(root, { recursive: true });
-  const input = execFileSync('git', ['archive', commitOf(version), 'terraform'], {
-    cwd: dirname(treeOfRepository),
-    maxBuffer: 64_000_000,
-  });
-  execFileSync('tar', ['-x', '-C', dirname(root)], { input });
+  onTestFinished(() => provider.close().finally(remove));
+  installRelease(root, version);
   const withInputs = (inputs: Case['variables']) =>
     deploymentOf(
       needTerraform(),
@@ -55,8 +46,7 @@ async function upgraded(one: Case, version: '0.3.0' | '0.4.0' | '0.5.0' = '0.3.0
   const deployment = withInputs({});
   expect([...(await deployment.init()), ...(await deployment.apply())]).toEqual([]);
 
-  for (const name of globSync(['*.tf', 'modules/*/*.tf'], { cwd: root })) rmSync(join(root, name));
-  cpSync(today.root, root, { recursive: true, filter: (path) => !path.endsWith('/examples') });
+  upgradeModules(root);
   expect(await deployment.init()).toEqual([]);
   return { deployment, withInputs };
 }

@@ -19,6 +19,10 @@ runs:
       uses: mamba-org/setup-micromamba@v2
       with:
         init-shell: none
+    # That provider applies only inside a network namespace, which Ubuntu denies to users by default.
+    - if: inputs.tier != ''
+      shell: bash
+      run: sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
     - shell: bash
       env:
         TIER: ${{ inputs.tier }}

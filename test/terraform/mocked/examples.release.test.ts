@@ -1,7 +1,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
-import { type Case, exampleCases, projectId } from '../cases.ts';
+import { type Case, exampleCases, valkeyExampleCase } from '../cases.ts';
 import { errorsOf } from '../deployment.ts';
 import { guideCase, routesGuideCase, writeGuides } from '../guide.ts';
 import { faultsFoundBy } from '../planted/all.ts';
@@ -12,12 +12,6 @@ import { needGoogleProvider, providerName } from './google-provider.ts';
 import { openWorkspace, outputOf } from './suite.ts';
 
 const timeout = 900_000;
-
-const valkeyCase: Case = {
-  name: 'valkey',
-  folder: 'examples/dedup-redis',
-  variables: { project_id: projectId, engine: 'valkey' },
-};
 
 const runBlockOf = ({ name, folder, variables }: Case) => `
 run "${name.replace('examples/', '')}" {
@@ -32,7 +26,7 @@ run "${name.replace('examples/', '')}" {
 `;
 
 test(`every example is valid and can be planned with ${providerName}`, { timeout }, async () => {
-  const cases = [...exampleCases, guideCase, routesGuideCase, valkeyCase];
+  const cases = [...exampleCases, guideCase, routesGuideCase, valkeyExampleCase];
   expect(cases.map(({ name }) => name)).toContain('examples/complete');
   const { root, terraform } = await openWorkspace();
   writeGuides(root);

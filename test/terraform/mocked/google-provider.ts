@@ -1,6 +1,6 @@
 import { globSync } from 'node:fs';
 import { delimiter, join } from 'node:path';
-import { runProgram } from '../../../tools/scripts/servers/processes.ts';
+import { type ProgramPlan, runProgram } from '../../../tools/scripts/servers/processes.ts';
 import { endNotRun } from '../../support/runner/not-run.ts';
 import { until } from '../../support/time/until.ts';
 import { type Provider, startProvider } from '../provider/server.ts';
@@ -9,21 +9,24 @@ import { goSettings } from '../terraform.ts';
 const programs = 'registry.terraform.io/hashicorp/google/*/*/terraform-provider-google*';
 
 /** conda-forge installs the provider in a filesystem mirror, `plugins/`, beside its `bin/`. */
-const [installed] = (process.env.PATH ?? '').split(delimiter).flatMap((directory) => {
-  const mirror = join(directory, '../plugins');
-  return globSync(programs, { cwd: mirror }).map((path) => ({
-    mirror,
-    program: join(mirror, path),
-    version: path.split('/')[3],
-  }));
-});
+export const [installedProvider] = (process.env.PATH ?? '')
+  .split(delimiter)
+  .flatMap((directory) => {
+    const mirror = join(directory, '../plugins');
+    return globSync(programs, { cwd: mirror }).map((path) => ({
+      mirror,
+      program: join(mirror, path),
+      version: path.split('/')[3],
+    }));
+  });
+
+export const missingProvider = "need Google's Terraform provider (run .ci/install release)";
 
 /** Ends the calling test as skipped if Google's provider is not installed. */
-export const needGoogleProvider = () =>
-  installed ?? endNotRun("need Google's Terraform provider (run .ci/install release)");
+export const needGoogleProvider = () => installedProvider ?? endNotRun(missingProvider);
 
-export const providerName = installed
-  ? `Google's provider ${installed.version}`
+export const providerName = installedProvider
+  ? `Google's provider ${installedProvider.version}`
   : 'the simulated provider';
 
 /**
@@ -37,15 +40,31 @@ export async function startValidatingProvider(
   folder: string,
 ): Promise<Pick<Provider, 'env' | 'close'>> {
   console.log(`Terraform uses ${providerName}.`);
-  if (!installed) return startProvider();
+  if (!installedProvider) return startProvider();
+  return serveProvider(folder, { command: installedProvider.program, args: ['-debug'], env: {} });
+}
+
+/**
+ * Runs a command that starts Google's provider with `-debug`. One process then serves every
+ * Terraform command. Otherwise Terraform starts the provider several times for each run block.
+ *
+ * @param folder a temporary folder for the provider's socket
+ */
+export async function serveProvider(
+  folder: string,
+  { env, ...program }: Pick<ProgramPlan, 'command' | 'args' | 'cwd' | 'env'>,
+): Promise<Pick<Provider, 'env' | 'close'>> {
   let address = '';
-  // With -debug, one process serves every command. Otherwise Terraform starts the provider several
-  // times for each run block.
   const { kill } = await runProgram({
     name: 'terraform-provider-google',
-    command: installed.program,
-    args: ['-debug'],
-    env: { ...goSettings, TMPDIR: folder, TF_LOG_SDK: 'off', TF_LOG_PROVIDER_GOOGLE: 'off' },
+    ...program,
+    env: {
+      ...goSettings,
+      TMPDIR: folder,
+      TF_LOG_SDK: 'off',
+      TF_LOG_PROVIDER_GOOGLE: 'off',
+      ...env,
+    },
     onLine(line) {
       address ||= /TF_REATTACH_PROVIDERS='(.+)'/.exec(line)?.[1] ?? '';
     },
