@@ -4,7 +4,7 @@ import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
 import { deadLetterSubscription } from '../../../src/shared/backends/google/dead-letter-subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { databaseEnvironment } from '../../support/databases/database-under-test.ts';
+import { databaseOptions } from '../../support/databases/database-under-test.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
 const { connectedAnew, waitingKeys, emulator } = connections();
@@ -31,14 +31,12 @@ test.each([false, true])(
       ptk.publish('orders', { key: text, text, stream: 'order-17' });
     for (const text of ['a', 'b', 'c']) await publish(text);
 
-    const operator = openRuntime(
-      configOf('redrive', {
-        ...emulator().env,
-        ...databaseEnvironment(ptk.projectId),
-        GOOGLE_CLOUD_PROJECT: ptk.projectId,
-      }),
-      { log: silentLog },
-    );
+    const { database } = databaseOptions(ptk.projectId);
+    const variables = { ...emulator().env, GOOGLE_CLOUD_PROJECT: ptk.projectId };
+    const operator = openRuntime(configOf('redrive', variables, { database }), {
+      log: silentLog,
+      database,
+    });
     const deadLetters = deadLetterSubscription(ptk.pubsub, 'dead-letters');
     const request = {
       deadLetters,

@@ -90,10 +90,17 @@ test('requests of many turns share a statement while the connections are busy', 
 });
 
 test('a statement that cannot be built gives its connection back', async () => {
-  const { leases } = await opened({ connections: 2 });
+  const { store, leases, held } = await opened({ connections: 2 });
   const unencodable = { ...lease('bad'), count: 1n };
-  for (const key of keys(2))
-    await expect(leases.put(key, unencodable, 'absent', 'forever')).rejects.toThrow(TypeError);
+  for (const key of keys(2)) {
+    const free = Promise.withResolvers<void>();
+    held.until = free.promise;
+    const reads = keys(2).map(() => store.streams.readClock());
+    const put = leases.put(key, unencodable, 'absent', 'forever');
+    await nextTurn();
+    free.resolve();
+    await Promise.all([expect(put).rejects.toThrow(TypeError), ...reads]);
+  }
   expect(await leases.put('good', lease('good'), 'absent', 'forever')).toMatchObject(applied);
 });
 

@@ -151,7 +151,7 @@ export function poolDriver(
     });
   };
 
-  const reservations = createReservations(() => queues.own(() => own.connect()));
+  const reservations = createReservations(own, () => queues.own(() => own.connect()));
 
   const query: Driver['query'] = async (statement) => {
     const client = await reservations.connect();

@@ -1,4 +1,4 @@
-import type { PoolClient } from 'pg';
+import type { Pool, PoolClient } from 'pg';
 
 export interface Reservations {
   /** `Driver.whenConnected`. */
@@ -8,7 +8,7 @@ export interface Reservations {
 }
 
 /** Lets a statement take its place in a pool's queue before its text is known. */
-export function createReservations(connect: () => Promise<PoolClient>): Reservations {
+export function createReservations(pool: Pool, connect: () => Promise<PoolClient>): Reservations {
   /** Settled already. A failure to connect thus becomes the error of the statement. */
   let reserved: Promise<PoolClient> | undefined;
 
@@ -20,6 +20,7 @@ export function createReservations(connect: () => Promise<PoolClient>): Reservat
 
   return {
     whenConnected(send) {
+      if (pool.idleCount > pool.waitingCount) return send();
       const connecting = connect();
       const onSettled = () => {
         reserved = connecting;
