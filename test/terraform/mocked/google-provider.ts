@@ -4,6 +4,7 @@ import { type ProgramPlan, runProgram } from '../../../tools/scripts/servers/pro
 import { endNotRun } from '../../support/runner/not-run.ts';
 import { until } from '../../support/time/until.ts';
 import { type Provider, startProvider } from '../provider/server.ts';
+import { findUnshareArguments } from '../real/namespace.ts';
 import { goSettings } from '../terraform.ts';
 
 const programs = 'registry.terraform.io/hashicorp/google/*/*/terraform-provider-google*';
@@ -32,7 +33,8 @@ export const providerName = installedProvider
 /**
  * Starts Google's provider if it is installed, and otherwise the simulated provider. Use it only for
  * `validate` and for tests with `mock_provider`: neither configures a provider, so Google's provider
- * looks for no credentials and calls no API.
+ * looks for no credentials and calls no API. It still runs in a network namespace where the machine
+ * can create one.
  *
  * @param folder a temporary folder for the provider's socket
  */
@@ -41,7 +43,12 @@ export async function startValidatingProvider(
 ): Promise<Pick<Provider, 'env' | 'close'>> {
   console.log(`Terraform uses ${providerName}.`);
   if (!installedProvider) return startProvider();
-  return serveProvider(folder, { command: installedProvider.program, args: ['-debug'], env: {} });
+  const { program } = installedProvider;
+  const isolating = findUnshareArguments();
+  const plan = isolating
+    ? { command: 'unshare', args: [...isolating, program, '-debug'] }
+    : { command: program, args: ['-debug'] };
+  return serveProvider(folder, { ...plan, env: {} });
 }
 
 /**
