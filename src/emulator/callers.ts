@@ -12,11 +12,11 @@ export type HostAdvice = (name: string) => string;
 const allowHost: HostAdvice = (name) => `to allow it, start the emulator with --allow-host ${name}`;
 
 /**
- * Why a request over plain HTTP is refused; `undefined` where a program may have sent it. A web
- * page that a developer visits reaches loopback too: its browser says where the page comes from,
- * or, where the page had its own name point here, sends that name as the host.
+ * Returns the reason to reject a plain HTTP request, or `undefined` to allow the request. Any web
+ * page that a developer visits can reach loopback. Such a request is recognized by the browser's
+ * origin headers or, after DNS rebinding, by the page's own name in the Host header.
  *
- * @param allowedHosts further names of this machine
+ * @param allowedHosts additional host names of this machine
  */
 export function refusalOf(
   { method, headers }: CalledWith,
@@ -37,8 +37,8 @@ export function refusalOf(
 }
 
 /**
- * A host name without its port, as requests are compared with it.
- * @throws Error for what is no name of one host
+ * Normalizes an allowed host for comparison with requests: lower case, without a port.
+ * @throws Error unless the value is a single host name
  */
 export function checkHost(given: string): string {
   const name = nameIn(given.trim());
@@ -50,8 +50,9 @@ export function checkHost(given: string): string {
 }
 
 /**
- * An address to listen on. An empty one would mean every network.
- * @throws Error for what is neither an address nor a name
+ * Validates and normalizes the listen address. An empty address is rejected, because it would mean
+ * every network interface.
+ * @throws Error unless the value is an IP address or a host name
  */
 export function checkAddress(given: string): string {
   const host = given
@@ -84,12 +85,15 @@ const nameIn = (host: string): string =>
     .replace(/\.$/, '');
 
 /**
- * An address cannot be made to point elsewhere; without a host came a program, as no browser leaves
- * it out.
+ * Hosts that are safe from DNS rebinding: localhost and IP addresses. An empty host is safe too,
+ * because browsers always send the Host header.
  */
 const isOfThisMachine = (name: string): boolean =>
   name === '' || name === 'localhost' || name.endsWith('.localhost') || isIP(name) !== 0;
 
-/** Names that nobody can register: of a container, or `host.docker.internal`. */
+/**
+ * Names that cannot be registered in public DNS, such as a container's name or
+ * `host.docker.internal`.
+ */
 const isOfPrivateNetwork = (name: string): boolean =>
   !name.includes('.') || name.endsWith('.internal');

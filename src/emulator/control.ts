@@ -15,8 +15,8 @@ type Controlled = { readonly emulator: Emulator; readonly accounts: () => Accoun
 type Asked = Controlled & { readonly body: () => Promise<unknown> };
 
 /**
- * What a test in any language may ask over HTTP, on each of the three ports. Texts are answered as
- * such, all else as JSON.
+ * The HTTP control API for tests in any language, served on all three ports. A string body is sent
+ * as plain text, and any other body as JSON.
  */
 const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'GET /': () => ok('Ok\n'),
@@ -44,7 +44,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     if (typeof project !== 'string') return refused('project must be a project id');
     if (!(Array.isArray(subscriptions) && subscriptions.every((name) => typeof name === 'string')))
       return refused('subscriptions must be a list of full subscription names');
-    // Under manual time a timer that is due runs only when somebody asks.
+    // Under manual time, due timers do not run by themselves, so run them first.
     if (isManual(emulator.time)) await emulator.time.settled();
     return ok({ unfinished: emulator.unfinished({ project, subscriptions }) });
   },
@@ -64,7 +64,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     if (!(database === undefined || typeof database === 'string'))
       return refused('database must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
-    // A renewal must not make its process the one that registered last.
+    // A renewal must not register the process again: the latest registration gets the tasks.
     if (renew === true && tasks.servesAppEngine(url)) return ok({ url });
     tasks.serveAppEngine(url, {
       standby,
@@ -91,7 +91,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   },
 };
 
-/** @throws Error for what is no URL of a process on this machine */
+/** Reads `url` from a request body. @throws Error unless it is an HTTP URL on loopback */
 function processUrl(body: unknown): string {
   const { url } = (body ?? {}) as { readonly url?: unknown };
   const { protocol, hostname } = (typeof url === 'string' && URL.parse(url)) || {};
@@ -125,7 +125,7 @@ async function answer(
   if (!controlled) return { status: 503, body: 'the emulator is starting' };
   const [path = '/'] = (request.url ?? '/').split('?');
   const asked = `${request.method === 'HEAD' ? 'GET' : request.method} ${path}`;
-  // As Google's Firestore emulator has it, for tools that empty a database between tests.
+  // The route of Google's Firestore emulator that tools use to empty a database between tests.
   const [, database] =
     /^DELETE \/emulator\/v1\/(projects\/[^/]+\/databases\/[^/]+)\/documents$/.exec(asked) ?? [];
   if (database !== undefined) {

@@ -6,14 +6,15 @@ import type { Registry } from './core/grpc.ts';
 import type { ListeningServer } from './core/port-sets.ts';
 import { serveGrpc } from './wire/serve.ts';
 
-/** How an HTTP/2 connection begins; whatever begins otherwise is HTTP/1.1. */
+/** The HTTP/2 connection preface. A connection that starts with anything else is HTTP/1.1. */
 const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /**
- * One port for gRPC and for plain HTTP, as Google's emulators have; port 0 takes any free one. Web
- * pages are refused, which can speak plain HTTP alone.
+ * Serves gRPC and plain HTTP on one port, like Google's emulators. Port 0 selects a free port.
+ * Requests from other websites are rejected; only plain HTTP needs that check, because browsers
+ * cannot use the gRPC side.
  *
- * @param allowedHosts names by which programs call it, beside those of this machine
+ * @param allowedHosts host names to accept in addition to this machine's names
  * @throws Error that names a port in use, or a host that is not this machine
  */
 export async function listen(
@@ -51,11 +52,11 @@ export async function listen(
   };
 }
 
-/** Where a client on this machine finds it. */
+/** The host that a local client uses to reach the listen address. */
 const reachedAt = (host: string): string =>
   host === '0.0.0.0' || host === '::' ? '127.0.0.1' : net.isIPv6(host) ? `[${host}]` : host;
 
-/** Reads no more than it needs to tell, and gives it back to whoever takes the connection. */
+/** Reads just enough to detect the protocol, puts those bytes back, and calls `take`. */
 function handOver(socket: Socket, take: (isHttp2: boolean) => void): void {
   let head = Buffer.alloc(0);
   const read = () => {

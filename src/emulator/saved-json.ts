@@ -1,17 +1,17 @@
 import stripJsonComments from 'strip-json-comments';
 
 /**
- * JSON as people and tools save it: in UTF-8 or UTF-16, with or without a byte order mark, comments
- * and trailing commas.
+ * Parses JSON as editors and tools save it: UTF-8 or UTF-16, with an optional byte order mark,
+ * comments and trailing commas.
  *
- * @throws Error that says what is wrong with it, and where
+ * @throws Error that describes the problem and its position
  */
 export function savedJson(bytes: Uint8Array): unknown {
   const text = stripJsonComments(decoded(bytes), { trailingCommas: true });
   try {
     return JSON.parse(text);
   } catch (error) {
-    // It quotes what is there, lines and all.
+    // The parser's message quotes the input, including line breaks, so put it on one line.
     throw new Error((error as SyntaxError).message.replace(/\s+/g, ' '));
   }
 }
@@ -24,7 +24,10 @@ function decoded(bytes: Uint8Array): string {
   }
 }
 
-/** JSON begins with a character of ASCII, so that a zero beside it tells as much as a mark. */
+/**
+ * Detects the encoding. JSON starts with an ASCII character, so a zero in the first two bytes
+ * identifies UTF-16 even without a byte order mark.
+ */
 function encodingOf([first, second]: Uint8Array): string {
   if ((first === 0xfe && second === 0xff) || first === 0) return 'utf-16be';
   if ((first === 0xff && second === 0xfe) || second === 0) return 'utf-16le';

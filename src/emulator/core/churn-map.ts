@@ -1,6 +1,6 @@
 /** An insertion-ordered map for thousands of short-lived values. */
 export type ChurnMap<Key, Value> = {
-  /** The key must be new. */
+  /** Adds an entry. The key must not be in the map yet. */
   add(key: Key, value: Value): void;
   get(key: Key): Value | undefined;
   delete(key: Key): boolean;

@@ -37,7 +37,7 @@ export function errorWithInfo(code: grpc.status, message: string, info: ErrorInf
   return new RpcError(code, message, metadata);
 }
 
-/** The details of an error as REST has them. */
+/** Converts the details in a gRPC error's trailer to the JSON of a REST error. */
 export function detailsAsJson(metadata: grpc.Metadata | undefined): object[] | undefined {
   const [status] = metadata?.get(trailer) ?? [];
   if (!Buffer.isBuffer(status)) return undefined;

@@ -49,7 +49,7 @@ export type FaultRule = {
 
 export type FaultPlan = { readonly seed: number; readonly rules: readonly FaultRule[] };
 export type FaultSite = { readonly rpc?: string; readonly resource: string };
-/** A fault that happens now. */
+/** A fault that has fired, which the caller must now apply. */
 export type Fault = { readonly kind: FaultKind; readonly delayMs: number };
 
 /** The faults of a running emulator. */
@@ -82,7 +82,7 @@ const callKinds: readonly FaultKind[] = [
   'close-stream',
   'abort-transaction',
 ];
-/** The kinds that happen to some calls only. */
+/** The fault kinds that apply only to certain RPCs, with those RPCs. */
 const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
   'abort-transaction': ['Firestore.Commit'],
   'close-stream': [
@@ -93,8 +93,8 @@ const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
   ],
 };
 /**
- * The toolkit sends a lone write in a Commit and concurrent ones in a BatchWrite, and a rule for
- * its writes must meet both.
+ * A rule for Commit also matches BatchWrite. The toolkit sends a single write in a Commit and
+ * concurrent writes in a BatchWrite, and a rule for its writes must match both.
  */
 const isAimedAt = ({ rpc }: FaultRule, called: string | undefined): boolean =>
   rpc === undefined ||

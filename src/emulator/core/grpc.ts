@@ -94,7 +94,7 @@ export async function runCall<Response>(
   return response;
 }
 
-/** One unary method on the wire, with every error as a gRPC status. */
+/** Wraps a handler as a unary gRPC method, and converts every error to a gRPC status. */
 export function unary<Request, Response>(
   rpc: string,
   parts: CallParts,
@@ -190,10 +190,7 @@ export type ProtoMethod = grpc.MethodDefinition<object, object> & {
 export const rpcNameOf = ({ path }: { readonly path: string }): string =>
   path.slice(path.lastIndexOf('.') + 1).replace('/', '.');
 
-/**
- * Registers a service; a method of the proto without a handler answers UNIMPLEMENTED and names
- * itself.
- */
+/** Registers a service. A method without a handler returns UNIMPLEMENTED with the method's name. */
 export function addService(
   server: Registry,
   definition: grpc.ServiceDefinition,
@@ -215,7 +212,7 @@ export function addService(
 
 export type Protos = protobuf.Root;
 
-/** By package; a package's second file has its name and a `#`. */
+/** The proto file of each package. The key of a package's second file has a `#` suffix. */
 const protoFiles = {
   '@google-cloud/firestore': 'v1.json',
   '@google-cloud/firestore#admin': 'admin_v1.json',
@@ -231,7 +228,7 @@ type ProtoPackage = keyof typeof protoFiles;
 const loaded = new Map<ProtoPackage, Protos>();
 let packed: Readonly<Record<string, string>> | undefined;
 
-/** `undefined` where the package cannot be found, as in a bundled program. */
+/** The path of a package's proto file; `undefined` if it is not found, as in a bundled program. */
 function protoPathOf(packageName: ProtoPackage): string | undefined {
   let folder: string;
   try {

@@ -50,7 +50,7 @@ export function createPolicies(kind: string, journal: Journal): Policies {
 type ResourceRequest = { readonly resource: string };
 
 /**
- * The methods of google.iam.v1.IAMPolicy, named as on the wire.
+ * The handlers of google.iam.v1.IAMPolicy, keyed by RPC name.
  *
  * @param find throws INVALID_ARGUMENT for a malformed name and NOT_FOUND for a missing resource
  */

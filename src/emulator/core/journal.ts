@@ -46,7 +46,7 @@ export function sqliteJournal(folder: string): Journal {
     ),
     delete: database.prepare('DELETE FROM records WHERE kind = ? AND key = ?'),
   };
-  /** By kind, then by key; undefined deletes. */
+  /** Unwritten changes by kind, then by key. The value `undefined` deletes the record. */
   let pending = new Map<string, Map<string, unknown>>();
   let saving: Promise<void> | undefined;
 

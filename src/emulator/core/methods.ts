@@ -1,7 +1,7 @@
 /** A permission that a call needs on a resource. */
 export type Need = { readonly permission: string; readonly resource: string };
 
-/** What the table cannot read from a request. */
+/** State that the permission rules need and that a request does not contain. */
 export type Lookups = { topicOf(subscription: string): string | undefined };
 
 type Token = { readonly serviceAccountEmail: string } | null;
@@ -28,7 +28,8 @@ const need = (resource: string, ...permissions: string[]): Need[] =>
   permissions.map((permission) => ({ permission, resource }));
 
 /**
- * The permissions on the resource that a field names. Of an embedded resource, its `name` counts.
+ * Builds a rule that requires permissions on the resource named in a request field. If the field
+ * holds a resource object, the object's `name` is used.
  */
 const on =
   (field: string, scope: (name: string) => string, ...permissions: string[]) =>
@@ -95,8 +96,8 @@ const viewing = (field: string, permission: string) => (request: { responseView:
 const none = () => [];
 
 /**
- * The permissions of each method, by `Service.Method`. Firestore's are needed on the database,
- * those of tasks on the queue.
+ * The permissions that each method requires, by `Service.Method`. Firestore permissions are checked
+ * on the database, and task permissions on the queue.
  */
 export const methodRules: Readonly<Record<string, Rule>> = {
   'Publisher.CreateTopic': (topic: Topic) => [

@@ -3,7 +3,7 @@ export type ListeningServer = { readonly address: string; close(): Promise<void>
 const serviceNames = ['pubsub', 'firestore', 'tasks'] as const;
 type ServiceName = (typeof serviceNames)[number];
 
-/** Port 0 or none takes any free port. */
+/** The port of each service. A missing port, or 0, selects a free port. */
 export type Ports = {
   readonly pubsub?: number;
   readonly firestore?: number;

@@ -74,13 +74,13 @@ export function afterTurns(count: number, run: () => void): void {
   else nextTurn(afterTurns, count - 1, run);
 }
 
+/** A real monotonic clock, even under manual time, for measuring what real processes do. */
+export const realMonotonicMs = (): number => performance.now();
+
 /**
  * The system clock. All timers share one Node timer, because thousands of leases start and end each
  * second and few expire.
  */
-/** For what concerns real processes, whichever time the emulator has. */
-export const realMonotonicMs = (): number => performance.now();
-
 export function realTime(): Time {
   const timers = timerHeap<() => void>();
   const { inFlight, track } = trackedWork();
@@ -135,8 +135,8 @@ export function realTime(): Time {
 }
 
 /**
- * A process that is never idle stops waiting after this many times the idle time that was asked
- * for.
+ * If the event loop is never idle, `afterIdle` gives up after this multiple of the requested idle
+ * time.
  */
 const busyFactor = 40;
 
@@ -157,8 +157,8 @@ function afterIdle(idleMs: number, run: () => void): () => void {
 }
 
 /**
- * How long, in real ms of idling, an advance waits for tracked work that does not end; such work
- * may itself wait for time.
+ * How long an advance waits for unfinished tracked work, in real ms of event loop idle time. The
+ * wait is limited because that work may itself be waiting for the clock to advance.
  */
 const maxIdleWaitMs = 250;
 

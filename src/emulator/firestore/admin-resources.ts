@@ -82,8 +82,8 @@ export const find = (overrides: readonly FieldOverride[], group: string, path: s
   );
 
 /**
- * The nearest override with indexes: of a map that holds the field, of the collection group, or the
- * database's default.
+ * The override that a field inherits its indexes from: that of the nearest enclosing map, else that
+ * of the collection group, else the database's default.
  */
 function ancestorOf(
   { collectionGroup, fieldPath }: FieldOverride,

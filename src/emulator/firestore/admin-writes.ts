@@ -35,7 +35,7 @@ type UpdateFieldRequest = {
 
 const fieldParts = ['index_config', 'ttl_config'];
 
-/** The admin API's changes. Each takes effect at once, so its operation is already done. */
+/** The admin API's write methods. Changes apply at once, so each returned operation is done. */
 export function adminWrites(catalog: IndexCatalog) {
   let operations = 0;
   const finished = (database: string, typeName: string, result: object) => {

@@ -6,11 +6,11 @@ import { conditionsOf } from './query-limits.ts';
 import type { StructuredQuery } from './structured-query.ts';
 
 /**
- * The query as an aggregation runs it. A sum or an average is read from an index that holds its
- * field, behind the query's own orders and in the direction of the last one. So limit and offset
- * count in that order, and only documents that have the field.
+ * Adds the sort orders that an aggregation implies. A sum or an average is read from an index in
+ * which its field follows the query's own orders, in the direction of the last order. Limit and
+ * offset therefore apply in that order, and count only documents that have the field.
  *
- * @throws INVALID_ARGUMENT where such a field would have to follow the document name
+ * @throws INVALID_ARGUMENT if such a field would have to follow the document name
  */
 export function inAggregatedOrder(
   parent: string,

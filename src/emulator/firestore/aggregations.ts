@@ -5,7 +5,7 @@ import type { Row } from './query-plan.ts';
 import type { FieldReference } from './structured-query.ts';
 import { doubleOf, integerOf, isNumber, nullOf, numberOf, type Value } from './values.ts';
 
-/** A `StructuredAggregationQuery.Aggregation` as it arrives. */
+/** A `StructuredAggregationQuery.Aggregation` in its wire format. */
 export type Aggregation = { readonly alias: string } & (
   | {
       readonly operator: 'count';
@@ -18,8 +18,8 @@ export type Aggregation = { readonly alias: string } & (
 const mostAggregations = 5;
 
 /**
- * One value for each aggregation, under its alias.
- * @param rows of the query as `inAggregatedOrder` gives it
+ * Computes each aggregation, and returns the results by alias.
+ * @param rows the result of the query that `inAggregatedOrder` returns
  */
 export function aggregated(
   rows: readonly Row[],
@@ -65,7 +65,9 @@ function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
   }
 }
 
-/** The fields that an index has to hold besides those of the query. */
+/**
+ * The summed and averaged fields, which an index must contain in addition to the query's fields.
+ */
 export function aggregatedFields(aggregations: readonly Aggregation[]): string[] {
   return aggregations.flatMap((aggregation) => {
     const field =
@@ -85,14 +87,14 @@ function fieldOf(field: FieldReference | null): Operand {
   return operandOf(field.fieldPath);
 }
 
-/** What is no number does not count. */
+/** The numeric values of a field in the rows. Other values are skipped. */
 function numbers(rows: readonly Row[], operand: Operand): Value[] {
   return rows
     .map(({ document }) => operand(document))
     .filter((value) => value !== undefined && isNumber(value)) as Value[];
 }
 
-/** An integer while only integers are added and they fit; a double otherwise. */
+/** The sum is an integer if all values are integers and it fits in 64 bits; otherwise a double. */
 function sumOf(values: readonly Value[]): Value {
   if (values.every((value) => value.valueType === 'integerValue')) {
     const total = values.reduce((sum, value) => sum + BigInt(numberOf(value)), 0n);

@@ -3,10 +3,10 @@ import { timestampOf } from './instants.ts';
 import { type FieldPath, parseStoredPath } from './paths.ts';
 import type { StoredDocument } from './values.ts';
 
-/** A `google.firestore.v1.DocumentMask` as it arrives. */
+/** A `google.firestore.v1.DocumentMask` in its wire format. */
 export type Mask = { readonly fieldPaths: readonly string[] };
 
-/** Documents as they go on the wire, with the fields of a mask, or with all of them. */
+/** Returns a function that converts a document to its wire format, applying the mask if given. */
 export function masked(mask: Mask | null) {
   return answering(mask?.fieldPaths.map(parseStoredPath));
 }

@@ -26,7 +26,8 @@ export type TransactionOptions =
   | { readonly mode: 'readOnly'; readonly readOnly: { readonly readTime: Timestamp | null } };
 
 /**
- * Which version of the data a read wants to see; the fields of the wire, empty bytes being absent.
+ * The request fields that select which version of the data a read sees. An empty `transaction`
+ * counts as absent.
  */
 export type Consistency = {
   readonly transaction?: Buffer;
@@ -34,10 +35,10 @@ export type Consistency = {
   readonly readTime?: Timestamp | null;
 };
 
-/** One read: everything it gets is of the same instant. */
+/** The data access of one read request. All its results are from the same instant. */
 export type Reader = Snapshot & {
   readonly readTime: Timestamp;
-  /** The id of a transaction that this read began; else empty. */
+  /** The id of the transaction that this read began; empty if it began none. */
   readonly begun: Buffer;
 };
 
@@ -53,20 +54,20 @@ export type Database = {
     use: (reader: Reader) => Answer,
   ): Answer | Promise<Answer>;
   begin(options: TransactionOptions | null): Buffer;
-  /** At once, unless it has to wait for a lock. */
+  /** Commits synchronously. Returns a promise only if the commit has to wait for a lock. */
   commit(writes: readonly Write[], transaction: Buffer): CommitResponse | Promise<CommitResponse>;
-  /** Without a transaction; answers with the document as this write left it. */
+  /** Commits one write outside a transaction, and returns the resulting document. */
   commitOne(write: Write): Change['after'] | Promise<Change['after']>;
   rollback(transaction: Buffer): void;
-  /** Called with what each commit changes, right after it; returns the removal. */
+  /** Calls the watcher with the changes after each commit. Returns a function that removes it. */
   watch(watcher: Watcher): () => void;
   /** How many requests wait for a lock. */
   waiting(): number;
   liveTransactions(): number;
   readonly documents: Documents;
-  /** Ends what is live or waits. */
+  /** Ends the open transactions, and rejects the requests that wait for locks. */
   close(): void;
-  /** Closes, and takes everything out of the journal. */
+  /** Closes the database, and deletes its records from the journal. */
   erase(): void;
 };
 
@@ -76,13 +77,13 @@ export type DatabaseParts = {
   readonly name: string;
   readonly time: Time;
   readonly journal: DatabaseJournal;
-  /** What was there when the process before ended. */
+  /** The state restored from the journal after a restart. */
   readonly kept?: KeptDatabase | undefined;
   /** How long a request waits for a lock. */
   readonly lockTimeoutMs: number;
-  /** Transactions wait for locks too. */
+  /** In production mode, transactions also wait for locks. */
   readonly production?: boolean | undefined;
-  /** Whether this commit of a transaction is to be refused on purpose. */
+  /** Whether an injected fault aborts the current transactional commit. */
   readonly abortsNext: () => boolean;
   readonly countCommit?: CountCommit;
 };
@@ -92,13 +93,14 @@ const noneBegun = Buffer.alloc(0);
 /**
  * One database with its transactions.
  *
- * A transaction reads the present and remembers what it read. Whoever commits first wins: the
- * commit ends every other transaction that has read what it changes, so a live one has only read
- * what still holds, and its commit is as if all of it happened at that instant. Only a commit
- * without a transaction waits, for those that had read before it came; it holds nothing meanwhile,
- * so nothing deadlocks.
+ * A transaction reads the current data and records what it read. The first commit wins: it aborts
+ * every other transaction that has read a document that it changes. The reads of an open
+ * transaction are therefore always current, and the whole transaction appears to run at its commit
+ * time. Only a non-transactional commit waits, for the transactions that had read its documents
+ * before it arrived. It holds no locks while it waits, so there are no deadlocks.
  *
- * In production mode the older transaction wins instead, and the younger waits: see `lock-waits.ts`.
+ * In production mode the older transaction wins instead, and the younger waits: see
+ * `lock-waits.ts`.
  */
 export function createDatabase({
   name,
@@ -110,7 +112,7 @@ export function createDatabase({
   abortsNext,
   countCommit,
 }: DatabaseParts): Database {
-  /** The latest instant that a commit or a read has named: no later commit may bear it. */
+  /** The latest commit time or read time given out. Every new commit gets a later time. */
   let namedAtMicros = kept?.committedAtMicros ?? 0;
   const documents = createDocuments(kept?.documents);
   const past = createPast(namedAtMicros);
@@ -170,7 +172,7 @@ export function createDatabase({
     return { writeResults: results, commitTime: timestampOf(commitAtMicros) };
   };
 
-  /** How to turn away each commit that waits. */
+  /** The reject function of each commit that waits for a lock. */
   const waiting = new Set<(error: RpcError) => void>();
   const whenEnded = async (holders: ReadonlySet<Transaction>): Promise<void> => {
     const ends = [...holders].map(
@@ -211,7 +213,7 @@ export function createDatabase({
       if (transaction.snapshotAtMicros !== undefined && writes.length > 0)
         throw invalidArgument('a read-only transaction cannot write');
       const planned = plan(writes);
-      // Its own locks go first: a transaction does not stand in its own way.
+      // Release the transaction's own locks first, so that its commit does not abort it.
       locks.release(transaction);
       const response = apply(planned);
       transactions.end(transaction, { kind: 'committed', response });
@@ -291,7 +293,7 @@ export function createDatabase({
     const answer = lockWaits.read(transaction, () =>
       use({ ...read({ transaction: id }), begun: newTransaction ? id : noneBegun }),
     );
-    // The caller never learns the id, so it could not release the locks.
+    // If the read fails, end the new transaction: the caller never learns its id.
     if (newTransaction && answer instanceof Promise)
       answer.catch(() => transactions.end(transaction));
     return answer;

@@ -6,14 +6,14 @@ import { databaseJournal, type KeptDatabase, keptDatabases } from './journaled.t
 import { checkDatabase, checkParent, databaseOf } from './paths.ts';
 import type { CountCommit } from './usage.ts';
 
-/** Every database there is; one comes to be when it is first named. */
+/** All databases. A database is created on first use. */
 export type Databases = {
   named(name: string): Database;
-  /** The database of a document or of the root that collections lie below. */
+  /** The database that contains `parent`, which is a document or the database's document root. */
   above(parent: string): Database;
   known(): ReadonlyMap<string, Database>;
   close(): void;
-  /** As on a fresh start, all of them or one. */
+  /** Deletes the named database, or all databases, including persisted data. */
   reset(name?: string): void;
 };
 

@@ -3,8 +3,8 @@ import { canonicalPath, nameField } from './paths.ts';
 import type { Filter } from './structured-query.ts';
 
 /**
- * Fields that one way to satisfy a filter compares with a value, or looks for one in. What bounds a
- * range is in the orders.
+ * One OR branch of a filter: the fields that it tests for equality or for array membership. Fields
+ * with range filters are not listed here, because they are among the query's sort orders.
  */
 export type Disjunction = {
   readonly equal: ReadonlySet<string>;
@@ -14,7 +14,7 @@ export type Disjunction = {
 const nothing: Disjunction = { equal: new Set(), contains: new Set() };
 const limit = 30;
 
-/** A filter as alternatives without `or`: each of them is served by indexes of its own. */
+/** Expands a filter to disjunctive normal form. Each branch is served by its own indexes. */
 export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
   switch (filter?.filterType) {
     case 'compositeFilter': {

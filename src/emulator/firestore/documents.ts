@@ -20,34 +20,35 @@ export function inScope(
   return allDescendants ? collection.startsWith(`${parent}/`) : parentOf(collection) === parent;
 }
 
-/** So few are sorted as fast as found. */
+/** Smaller collections get no order index, because sorting them is as fast as a lookup. */
 const leastSorted = 1_000;
-/** Each takes memory for every document. */
+/** The limit of order indexes per collection. Each index uses memory for every document. */
 const mostOrders = 20;
 
 type Collection = {
   readonly documents: Map<string, StoredDocument>;
   readonly index: TextIndex;
-  /** By the orders of the queries that asked for them. */
+  /** Order indexes, created on demand and keyed by the query's sort orders. */
   readonly orders: Map<string, OrderIndex>;
 };
 
 export type Documents = {
   get(name: string): StoredDocument | undefined;
-  /** All of a scope, or among them at least those that fulfil the equalities. */
-  scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
   /**
-   * Those that may be rows of a query, in its order; `undefined` where `scan` finds them sooner.
+   * The documents in a scope. With `equalities`, documents that do not match may be left out, so
+   * the caller must still filter.
    */
+  scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
+  /** The candidate documents of a query, in the query's order; `undefined` if `scan` is faster. */
   inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined;
   apply(changes: Iterable<Change>): void;
-  /** Whole names of the collections that hold a document, at any depth below a path. */
+  /** The full names of the non-empty collections at any depth below a path. */
   collectionsBelow(path: string): string[];
   all(): Iterable<StoredDocument>;
   count(): number;
 };
 
-/** The present version of each document. */
+/** Stores the current version of each document. */
 export function createDocuments(kept: readonly StoredDocument[] = []): Documents {
   const collections = new Map<string, Collection>();
 
@@ -90,7 +91,7 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       )
         return undefined;
       const { documents, index, orders } = collection;
-      // Of few documents that fit, hardly one stands at the beginning.
+      // If few documents match, a scan beats walking the order index until enough are found.
       const fitting = index.candidates(plan.equalities)?.size ?? documents.size;
       if (fitting * fitting < count * documents.size) return undefined;
       const name = JSON.stringify(

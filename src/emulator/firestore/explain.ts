@@ -2,16 +2,16 @@ import type { CompositeIndex, IndexField } from './index-definitions.ts';
 import { timestampOf } from './instants.ts';
 import { nameField } from './paths.ts';
 
-/** What a query took, given an index that fits it exactly. */
+/** The cost of a query, assuming an index that fits it exactly. */
 export type Cost = {
   readonly results: number;
   readonly documents: number;
   readonly indexEntries: number;
-  /** As production bills them. */
+  /** Document reads, as production bills them. */
   readonly reads: number;
 };
 
-/** A `PlanSummary` on its way. */
+/** Builds a `PlanSummary` in its wire format. */
 export function planSummaryOf(indexes: readonly CompositeIndex[]) {
   const scopes = new Map(
     indexes.map(({ queryScope, fields }) => [propertiesOf(fields), queryScope]),
@@ -26,7 +26,7 @@ export function planSummaryOf(indexes: readonly CompositeIndex[]) {
   };
 }
 
-/** An `ExecutionStats` on its way. */
+/** Builds an `ExecutionStats` in its wire format. */
 export function executionStatsOf(
   { results, documents, indexEntries, reads }: Cost,
   tookMs: number,
@@ -34,7 +34,7 @@ export function executionStatsOf(
   return {
     resultsReturned: results,
     readOperations: reads,
-    // A query takes some time, also where the clock stands still.
+    // Report at least 1 µs, even if the manual clock has not moved.
     executionDuration: timestampOf(Math.max(Math.round(tookMs * 1_000), 1)),
     debugStats: structOf([
       ['documents_scanned', String(documents)],
@@ -43,7 +43,10 @@ export function executionStatsOf(
   };
 }
 
-/** Every index holds the name: at its end, or in front of its vector. */
+/**
+ * Formats an index's fields. Every index includes the document name: last, or before the vector
+ * field.
+ */
 function propertiesOf(fields: readonly IndexField[]): string {
   const last = fields.at(-1);
   const name: IndexField = { fieldPath: nameField, order: last?.order ?? 'ASCENDING' };

@@ -1,7 +1,7 @@
 import type { FieldPath } from './paths.ts';
 import { type Fields, mapOf, type Value } from './values.ts';
 
-/** Field names are the user's, so `constructor` must not find what every object inherits. */
+/** Reads own properties only, because a user's field may have a name such as `constructor`. */
 function own(fields: Fields, name: string): Value | undefined {
   return Object.hasOwn(fields, name) ? fields[name] : undefined;
 }
@@ -17,8 +17,8 @@ export function fieldAt(fields: Fields, path: FieldPath): Value | undefined {
 }
 
 /**
- * The fields with one value put at a path, or taken away; what stands in the way of a path is
- * replaced by a map.
+ * Returns a copy of the fields with the value set at a path; `undefined` removes the field. Setting
+ * a value replaces any non-map value along the path with a map.
  */
 export function withField(fields: Fields, path: FieldPath, value: Value | undefined): Fields {
   const [name = '', ...rest] = path;
@@ -33,7 +33,7 @@ export function withField(fields: Fields, path: FieldPath, value: Value | undefi
   return value ? { ...fields, [name]: mapOf(withField({}, rest, value)) } : fields;
 }
 
-/** Only the fields at these paths. */
+/** Returns a copy that contains only the fields at these paths. */
 export function projected(fields: Fields, paths: readonly FieldPath[]): Fields {
   let picked: Fields = {};
   for (const path of paths) {

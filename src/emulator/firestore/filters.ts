@@ -15,7 +15,7 @@ import {
 
 export type Predicate = (document: StoredDocument) => boolean;
 
-/** Reads what a path of a query stands for: a field, or the document's own name. */
+/** Reads the value of a query's field path from a document: a field, or the document's name. */
 export type Operand = (document: StoredDocument) => Value | undefined;
 
 export function operandOf(fieldPath: string): Operand {
@@ -24,18 +24,18 @@ export function operandOf(fieldPath: string): Operand {
   return (document) => fieldAt(document.fields, path);
 }
 
-/** A filter as a function. */
+/** A filter compiled to a predicate, with the facts that query planning needs. */
 export type CompiledFilter = {
   readonly test: Predicate;
-  /** The fields it bounds by an inequality: they decide the order of the rows. */
+  /** The fields with inequality filters, which add implicit sort orders. */
   readonly inequalities: readonly string[];
-  /** Texts that every document holds that it lets through: by these it is found. */
+  /** String equalities that every matching document satisfies, used for text index lookups. */
   readonly equalities: readonly TextEquality[];
-  /** What every document holds that it lets through lies between these. */
+  /** Every matching document lies within these bounds. */
   readonly bounds: readonly Bound[];
 };
 
-/** The value is the least that fits, the greatest, or both. */
+/** A bound on a field's value: a lower bound, an upper bound, or both for an equality. */
 export type Bound = {
   readonly fieldPath: string;
   readonly value: Value;
@@ -124,7 +124,7 @@ function compileField(filter: {
     inequalities: inequalityOperators.has(op) ? [fieldPath] : [],
     equalities: op === 'EQUAL' ? textEquality(fieldPath, value) : [],
     bounds: boundsOf(op, fieldPath, value),
-    // Without the field there is no index entry, so no filter finds the document.
+    // A document without the field has no index entry, so it matches no filter on that field.
     test: (document) => {
       const held = operand(document);
       return held !== undefined && accepts(held);
@@ -153,8 +153,8 @@ function checkNames(op: string, value: Value): void {
 }
 
 /**
- * Only values of the same type lie in a range, and NaN in none; `!=` and `not-in` find every other
- * type, but never null.
+ * Builds the test for one filter operator. A range matches only values of the same type, and never
+ * NaN. `!=` and `not-in` match values of other types too, but never null.
  */
 function comparison(op: string, wanted: Value): (held: Value) => boolean {
   const order = isFindable(wanted) ? typeOrder(wanted) : undefined;
@@ -196,9 +196,7 @@ function membership(
   return (held) => !neverMatches && held.valueType !== 'nullValue' && !chosen(held);
 }
 
-/**
- * Null and NaN are found by equality alone: not among choices or items, and they bound no range.
- */
+/** False for null and NaN, which never match `in` or an array filter, and cannot bound a range. */
 const isFindable = (value: Value) => value.valueType !== 'nullValue' && !isNaNValue(value);
 
 function choicesOf(op: string, value: Value): readonly Value[] {

@@ -6,7 +6,7 @@ import { shippedIndexes } from './shipped-indexes.ts';
 export const everyGroup = '-';
 
 type Definitions = Required<IndexDefinitions>;
-/** By collection group. */
+/** The definitions that the admin API has changed, by collection group. */
 type Changes = Map<string, Definitions>;
 
 const kind = 'firestore-indexes';
@@ -44,7 +44,10 @@ export function createIndexCatalog(given: unknown, isStrict: boolean, journal: J
   return {
     listed,
 
-    /** Without configured definitions every query is served, whatever the admin API has added. */
+    /**
+     * The definitions that queries are checked against. Without configured definitions, returns
+     * `undefined` and every query is served, whatever the admin API has added.
+     */
     enforced(database: string, group: string): IndexDefinitions | undefined {
       const definitions = configuredFor(group);
       return definitions && (changes.get(database)?.get(group) ?? definitions);
@@ -56,7 +59,7 @@ export function createIndexCatalog(given: unknown, isStrict: boolean, journal: J
       journal.put(kind, database, changed);
     },
 
-    /** Also discards the changes of the admin API. */
+    /** Replaces the configured definitions, and discards the changes made through the admin API. */
     configure(definitions: unknown): void {
       configured = checkIndexes(definitions);
       for (const database of changes.keys()) journal.delete(kind, database);

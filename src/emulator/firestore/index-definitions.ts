@@ -1,4 +1,4 @@
-/** Where the queries that an index serves may look. */
+/** Whether an index serves queries on one collection or on a collection group. */
 export type QueryScope = 'COLLECTION' | 'COLLECTION_GROUP';
 export type IndexField = {
   readonly fieldPath: string;
@@ -12,12 +12,12 @@ export type CompositeIndex = {
   readonly fields: readonly IndexField[];
 };
 
-/** What a field of a collection group has in place of the automatic indexes. */
+/** Settings that replace the automatic indexes of one field in a collection group. */
 export type FieldOverride = {
   readonly collectionGroup: string;
   /** `*` stands for every field that has no override of its own. */
   readonly fieldPath: string;
-  /** Documents go once this timestamp has passed, when they are swept. */
+  /** Makes this a TTL field: a sweep deletes the documents whose timestamp in it has passed. */
   readonly ttl?: boolean;
   readonly indexes?: readonly (Omit<IndexField, 'fieldPath'> & {
     readonly queryScope?: QueryScope;
@@ -31,10 +31,10 @@ export type IndexDefinitions = {
 };
 
 /**
- * The definitions as Firestore has them today; those of its first API are taken too, as
- * `firebase deploy` does.
+ * Validates index definitions and converts them to the current format. Like `firebase deploy`, it
+ * also accepts the format of Firestore's first API.
  *
- * @throws Error that names the entry which is wrong
+ * @throws Error that names the invalid entry
  */
 export function checkIndexes(given: unknown): IndexDefinitions {
   if (!isObject(given)) throw new Error('the index definitions must be an object');

@@ -1,11 +1,11 @@
 import type { Value } from './values.ts';
 
-/** What an index holds of a value; a text counts one byte more than it has. */
+/** How many bytes of a value an index stores. A string counts as its length plus one byte. */
 export const indexedLimitBytes = 1_500;
 
 /**
- * A value as it is sorted: long texts and bytes that begin alike are equal, and come right after
- * that beginning.
+ * Truncates a value as an index does, for sorting. Long strings or byte values with the same
+ * indexed prefix compare as equal, and sort directly after that prefix.
  */
 export function indexed(value: Value): Value {
   if (value.valueType === 'bytesValue' && value.bytesValue.length > indexedLimitBytes)

@@ -12,11 +12,14 @@ import { planQuery } from './query.ts';
 import type { QueryPlan } from './query-plan.ts';
 import type { StructuredQuery } from './structured-query.ts';
 
-/** Plans a query, and in strict mode refuses one that production would have no index for. */
+/**
+ * Plans a query. If indexes are enforced, rejects a query for which production would lack an index.
+ */
 export type Planner = (parent: string, query: StructuredQuery) => QueryPlan;
 
 /**
- * @param indexesOf what there is besides the automatic indexes; without them every query is served
+ * @param indexesOf returns the index definitions to enforce in addition to the automatic indexes;
+ * if it returns none, every query is served
  */
 export function createPlanner(indexesOf: IndexCatalog['enforced']): Planner {
   return (parent, query) => {
@@ -33,7 +36,7 @@ export function createPlanner(indexesOf: IndexCatalog['enforced']): Planner {
 }
 
 /**
- * The indexes that fit a query exactly. Where nothing is sorted, those of single fields are merged.
+ * The indexes that fit a query exactly. A query without sort fields merges single-field indexes.
  */
 export function indexesFor(plan: QueryPlan, query: StructuredQuery): CompositeIndex[] {
   return disjunctionsOf(query.where).flatMap((disjunction) => {
@@ -50,8 +53,8 @@ export function indexesFor(plan: QueryPlan, query: StructuredQuery): CompositeIn
 }
 
 /**
- * Fields that are compared with a value, in any order, and after them those that are sorted by, in
- * this one.
+ * The index that a query needs: the `compared` fields in any order, followed by the `sorted` fields
+ * in the given order.
  */
 type Need = {
   readonly collectionGroup: string;
@@ -84,8 +87,8 @@ function needOf({ scope, orders, vector }: QueryPlan, { equal, contains }: Disju
 }
 
 /**
- * Every index ends with the name anyhow, in the direction of the field before it; one of vectors
- * has it in front of them.
+ * Removes the implicit document name from an index's fields. Every index ends with the name, in the
+ * direction of the preceding field; in a vector index, the name precedes the vector field.
  */
 function withoutName(fields: readonly IndexField[]): readonly IndexField[] {
   const [before, last] = [fields.at(-2), fields.at(-1)];
@@ -96,8 +99,9 @@ function withoutName(fields: readonly IndexField[]): readonly IndexField[] {
 }
 
 /**
- * An index serves what it compares in front of exactly the sorted fields. Several are merged:
- * together they have to compare every field.
+ * Throws unless the indexes can serve the query. An index is usable if it consists of compared
+ * fields followed by exactly the sorted fields. Usable indexes are merged, and together they must
+ * cover every compared field.
  *
  * @see the firestore documentation, "Taking advantage of index merging"
  */
@@ -115,7 +119,10 @@ function requireIndex(definitions: IndexDefinitions, need: Need): void {
   );
 }
 
-/** The automatic and overridden indexes of the fields concerned, and the composite ones. */
+/**
+ * The indexes to consider: composite indexes, and the single-field indexes (automatic or
+ * overridden) of the query's fields.
+ */
 function candidates(
   { indexes = [], fieldOverrides = [] }: IndexDefinitions,
   need: Need,
@@ -147,13 +154,16 @@ const automatic = [
   { arrayConfig: 'CONTAINS' },
 ] as const;
 
-/** The path and the maps around it, whose override it inherits. */
+/**
+ * A field path and the paths of its enclosing maps, nearest first. Overrides are inherited from
+ * these.
+ */
 function ancestors(fieldPath: string): string[] {
   const segments = fieldPath.split('.');
   return segments.map((_, index) => segments.slice(0, segments.length - index).join('.'));
 }
 
-/** The compared fields that an index serves; undefined where it is of no use. */
+/** The compared fields that an index covers; undefined if the query cannot use the index. */
 function servedBy(
   fields: readonly IndexField[],
   { compared, sorted }: Need,
@@ -172,7 +182,7 @@ const isSame = (field: IndexField, wanted: IndexField | undefined) =>
   dimensionOf(field) === dimensionOf(wanted);
 const dimensionOf = ({ vectorConfig }: IndexField) => Number(vectorConfig?.dimension ?? 0);
 
-/** For equality the direction is all the same. */
+/** Whether an index field serves a filter. For an equality, either direction does. */
 function serves(field: IndexField, wanted: IndexField): boolean {
   if (field.fieldPath !== wanted.fieldPath) return false;
   return wanted.arrayConfig ? field.arrayConfig === wanted.arrayConfig : field.order !== undefined;

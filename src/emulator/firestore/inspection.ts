@@ -45,7 +45,7 @@ export type Inspection = {
 export function createInspection({ known }: Databases): Inspection {
   const total = (count: (database: Database) => number) =>
     [...known().values()].reduce((sum, database) => sum + count(database), 0);
-  /** The whole name. */
+  /** Expands a short path to a full name. */
   const nameOf = (path: string): string => {
     if (path.startsWith('projects/')) return path;
     const filled = [...known()]

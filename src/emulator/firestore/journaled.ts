@@ -10,29 +10,31 @@ export type CommitResponse = {
   readonly commitTime: Timestamp;
 };
 
-/** What the commit of a transaction answers when it is repeated, and until when it is. */
+/** The response to a transaction's commit, kept until `forgetAtMs` to answer a repeated commit. */
 export type KeptOutcome = {
   readonly id: string;
   readonly response: CommitResponse;
   readonly forgetAtMs: number;
 };
 
-/** One database as it was when the process before ended. */
+/** One database, as restored from the journal after a restart. */
 export type KeptDatabase = {
   readonly name: string;
-  /** The latest instant that a commit has named. */
+  /** The time of the latest commit. */
   readonly committedAtMicros: number;
   readonly documents: readonly StoredDocument[];
-  /** The first to be forgotten first. */
+  /** Sorted by `forgetAtMs`, earliest first. */
   readonly outcomes: readonly KeptOutcome[];
 };
 
-/** What one database notes of itself. */
+/** Persists the changes of one database. */
 export type DatabaseJournal = {
   commit(changes: Iterable<Change>, committedAtMicros: number): void;
   remember(outcome: KeptOutcome): void;
   forget(transactionId: string): void;
-  /** Everything but the outcomes, given what documents there are. */
+  /**
+   * Deletes the records of the database and of the given documents, but not the commit outcomes.
+   */
   erase(documents: Iterable<StoredDocument>): void;
 };
 

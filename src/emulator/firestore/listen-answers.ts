@@ -5,17 +5,17 @@ import type { FieldPath } from './paths.ts';
 import type { StoredDocument } from './values.ts';
 import type { ViewChange } from './view.ts';
 
-/** A `ListenResponse` on its way. */
+/** A `ListenResponse` in its wire format. */
 export type ListenAnswer = Record<string, unknown>;
 
 type TargetChangeType = 'NO_CHANGE' | 'ADD' | 'REMOVE' | 'CURRENT' | 'RESET';
 
-/** About one target. */
+/** A state change of one target. */
 export function targetAnswer(targetChangeType: TargetChangeType, targetId: number): ListenAnswer {
   return { targetChange: { targetChangeType, targetIds: [targetId] } };
 }
 
-/** About one target as of an instant; a client that has got this far can resume from here. */
+/** A state change of one target, with a read time and a token from which the client can resume. */
 export function targetAnswerAt(
   targetChangeType: TargetChangeType,
   targetId: number,
@@ -31,7 +31,10 @@ export function targetAnswerAt(
   };
 }
 
-/** All targets are as of this instant: only now the client shows what came before. */
+/**
+ * Marks all targets as consistent at this read time. Only then does the client show the preceding
+ * changes.
+ */
 export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
   return {
     targetChange: {
@@ -43,7 +46,7 @@ export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
   };
 }
 
-/** The target is not listened to, and why. */
+/** Rejects a target, with the error as the cause. */
 export function refusal(targetId: number, { code, message }: RpcError): ListenAnswer {
   return {
     targetChange: { targetChangeType: 'REMOVE', targetIds: [targetId], cause: { code, message } },
@@ -57,7 +60,10 @@ export type Shown = {
   readonly readTime: Timestamp;
 };
 
-/** What left a view is deleted, or only no longer part of it. */
+/**
+ * The responses for a change of a view. A document that left the view is reported as deleted, or as
+ * removed if it still exists.
+ */
 export function changeAnswers(
   { shown, gone }: ViewChange,
   { targetId, select, exists, readTime }: Shown,

@@ -34,7 +34,7 @@ type AddTarget = {
     readonly structuredQuery: StructuredQuery | null;
   } | null;
   readonly documents: { readonly documents: readonly string[] } | null;
-  /** Set where the client goes on from what it has. */
+  /** Set if the client resumes an earlier listen. */
   readonly resumeType?: 'resumeToken' | 'readTime';
   readonly once: boolean;
 };
@@ -56,7 +56,7 @@ type ListenCall = ServerDuplexStream<ListenRequest, ListenAnswer>;
 
 export type Listens = {
   open(call: ListenCall): void;
-  /** What is listened to: the documents or the collection of each target. */
+  /** The document names or the collection path of each open target. */
   targets(): string[];
   /** Ends every stream with UNAVAILABLE. */
   end(): void;
@@ -66,14 +66,14 @@ export type ListenParts = {
   readonly databases: Databases;
   readonly calls: CallParts;
   readonly planned: Planner;
-  /** Told how many documents a snapshot reads. */
+  /** Receives the number of documents that each snapshot reads. */
   readonly counted: CountReads;
 };
 
 const rpc = 'Firestore.Listen';
 /**
- * In real time: Google's client reconnects after 120 s of silence, and its query would be counted
- * again.
+ * The heartbeat interval, in real time. Google's client reconnects after 120 s of silence, and its
+ * query's reads would then be counted again.
  */
 const heartbeatMs = 45_000;
 
@@ -95,10 +95,11 @@ export function createListens(parts: ListenParts): Listens {
 type ListenStream = { targets(): string[]; fail(error: unknown): void };
 
 /**
- * The first snapshot of each target, then what each commit changes of it, all targets at once.
+ * Serves one Listen stream: the first snapshot of each target, then the changes of each commit, for
+ * all targets together.
  *
- * No version of the past is kept for a client that comes back: it is told to reset, gets everything
- * again, and finds out by itself what has changed meanwhile.
+ * No history is kept for a client that resumes. The client gets a RESET and the full result, and
+ * computes the changes itself.
  */
 function openStream(
   call: ListenCall,
@@ -183,8 +184,8 @@ function openStream(
       const shown = { targetId, select: target.select, exists: () => false, readTime };
       send([
         targetAnswer('ADD', targetId),
-        // A resumed target gets everything again, and never a difference: that is right whatever
-        // the client missed, and needs no history.
+        // A resumed target gets the full result instead of a diff. That is correct whatever the
+        // client missed, and needs no history.
         ...(asked.resumeType ? [targetAnswerAt('RESET', targetId, readTime)] : []),
         ...changeAnswers(first, shown),
         targetAnswerAt('CURRENT', targetId, readTime),
@@ -194,7 +195,7 @@ function openStream(
       if (!asked.once) targets.set(targetId, target);
     } catch (error) {
       if (!(error instanceof RpcError)) throw error;
-      // To the client its id stands for nothing from now on, also where another target had it.
+      // The client treats the rejected id as removed, so drop any existing target with that id.
       targets.delete(targetId);
       send([refusal(targetId, error)]);
     }
@@ -234,7 +235,7 @@ function openStream(
   return { targets: () => [...targets.values()].map(({ about }) => about), fail };
 }
 
-/** The client leaves the choice to us by 0. */
+/** Picks a target id for a client that sent 0, which asks the server to assign the id. */
 function unusedId(targets: ReadonlyMap<number, Target>): number {
   let id = 1;
   while (targets.has(id)) id += 1;
@@ -249,7 +250,7 @@ function targetOf(
 ): Target {
   if (targetType === 'documents' && documents) {
     for (const name of documents.documents) checkDocument(database, name);
-    // Clients name one document in a target.
+    // Clients put one document in each target, so the first name determines the collection.
     const collectionId = collectionIdOf(documents.documents[0] ?? '');
     return {
       about: documents.documents.join(', '),

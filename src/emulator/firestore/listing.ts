@@ -19,8 +19,8 @@ export type ListDocumentsRequest = {
 export type Page<Item> = { readonly items: readonly Item[]; readonly nextPageToken: string };
 
 /**
- * The documents of a collection by name; with `showMissing` also the names that only lie above
- * other documents.
+ * Lists a collection's documents in name order. With `showMissing`, also lists the names of missing
+ * documents that have descendants.
  */
 export function listDocuments(
   reader: Reader,
@@ -41,7 +41,9 @@ export function listDocuments(
   return pageOf(found, nameOf, request);
 }
 
-/** The collections right below a parent, those included that hold only documents of documents. */
+/**
+ * The ids of a parent's direct subcollections, including those that contain only nested documents.
+ */
 export function listCollectionIds(
   reader: Reader,
   request: { parent: string; pageSize: number; pageToken: string },
@@ -63,8 +65,8 @@ export type PartitionRequest = {
 };
 
 /**
- * Names of documents that cut a collection group into parts of about the same size; up to
- * `partition_count` cuts.
+ * Up to `partition_count` document names that split a collection group into parts of about equal
+ * size.
  */
 export function partitionPoints(
   reader: Reader,
@@ -118,7 +120,7 @@ export function nameOf(listed: StoredDocument | string): string {
   return typeof listed === 'string' ? listed : listed.name;
 }
 
-/** The whole collection, in the order of names. */
+/** A query for all documents of a collection, ordered by name. */
 export function everythingIn(collectionId: string): StructuredQuery {
   const from = [{ collectionId, allDescendants: false }];
   const orderBy = [{ field: { fieldPath: nameField }, direction: 'ASCENDING' }];
@@ -136,7 +138,8 @@ export function everythingIn(collectionId: string): StructuredQuery {
 }
 
 /**
- * A token is the key of the last item before it, so that a page stays right when items come and go.
+ * Returns one page. The page token is the key of the previous page's last item, so paging stays
+ * correct when items are added or deleted.
  */
 function pageOf<Item>(
   items: readonly Item[],

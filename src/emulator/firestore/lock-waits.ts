@@ -7,11 +7,11 @@ import { type ReadLocks, touches } from './read-locks.ts';
 import { contention, type Transaction, type Transactions } from './transactions.ts';
 import type { WriteLocks } from './write-locks.ts';
 
-/** Requests that wait for locks. One that meets no conflict is answered without a promise. */
+/** Manages requests that wait for locks. A request without a conflict returns synchronously. */
 export type LockWaits = {
   /**
-   * Runs a read. A check below interrupts it, and it then runs again from its start, so it must
-   * have no effect before its last check.
+   * Runs a read. On a conflict, `checkDocument` or `checkResult` interrupts the read, which later
+   * runs again from the start. The read must therefore have no side effects before its last check.
    */
   read<Answer>(transaction: Transaction, run: () => Answer): Answer | Promise<Answer>;
   checkDocument(transaction: Transaction, name: string): void;
@@ -25,7 +25,7 @@ export type LockWaits = {
     needs: () => WriteLocks,
     run: () => Answer,
   ): Answer | Promise<Answer>;
-  /** Call after a transaction has ended. */
+  /** Retries the waiting requests. Call it after a transaction has ended. */
   wake(): void;
   count(): number;
   rejectAll(error: RpcError): void;
@@ -41,7 +41,7 @@ export type LockWaitsParts = {
 /** Interrupts a request until `lasts` returns false. */
 class Conflict extends Error {
   readonly lasts: () => boolean;
-  /** What a commit keeps younger requests away from meanwhile. */
+  /** The write locks that the waiting commit needs. Younger requests for them queue behind it. */
   readonly reserved: WriteLocks | undefined;
   constructor(lasts: () => boolean, reserved?: WriteLocks) {
     super('a lock is taken');
@@ -80,7 +80,7 @@ export function createLockWaits({
     for (const waiter of [...waiters].sort((a, b) => byPriority(a.priority, b.priority)))
       if (hasEnded(waiter.transaction) || !waiter.conflict.lasts()) waiter.retry();
   };
-  /** Deferred, because a transaction may end in the middle of another's commit. */
+  /** Retries waiters in a microtask, because a transaction may end during another's commit. */
   const wake = () => {
     if (isWaking || waiters.size === 0) return;
     isWaking = true;

@@ -7,7 +7,7 @@ import type { FindNearest, StructuredQuery } from './structured-query.ts';
 import { doubleOf, numberOf, type Value, vectorItems } from './values.ts';
 
 type Vector = readonly number[];
-/** `sign` is -1 where the greater distance is the nearer. */
+/** A vector distance measure. `sign` is -1 if a greater value means nearer. */
 type Measure = { readonly sign: 1 | -1; between(left: Vector, right: Vector): number };
 
 const mostNeighbours = 1_000;
@@ -34,8 +34,8 @@ const measures = new Map<string, Measure>([
 ]);
 
 /**
- * The rows of a plan that have a vector of the wanted dimension, the nearest first; the order of
- * the plan decides between equals.
+ * Turns a plan into a nearest-neighbour search over the rows that have a vector of the query's
+ * dimension. The nearest row comes first, and the plan's order breaks ties.
  */
 export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindNearest): QueryPlan {
   if (query.limit || query.offset > 0 || query.startAt || query.endAt)
@@ -47,7 +47,7 @@ export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindN
   const operand = operandOf(fieldPath);
   const isNearEnough = (distance: number) =>
     !distanceThreshold || distance * measure.sign <= distanceThreshold.value * measure.sign;
-  // A vector of length 0 has no angle: its cosine distance is NaN, and it comes last.
+  // The cosine distance of a zero vector is NaN, which sorts last.
   const farness = ({ distance = Number.NaN }: Row) =>
     Number.isNaN(distance) ? Number.POSITIVE_INFINITY : distance * measure.sign;
   const hasVector = (value: Value | undefined) =>

@@ -1,8 +1,8 @@
 const numericPattern = /^__id(-?[1-9]\d{0,18})__$/;
 
 /**
- * The number that a document id such as `__id7__` stands for: any of 64 bits but 0. Clients bound a
- * range of names by the least.
+ * Parses a numeric document id such as `__id7__`: any signed 64-bit integer except 0. Clients use
+ * the smallest such id as a bound for name ranges.
  */
 export function numericIdOf(id: string): bigint | undefined {
   const digits = numericPattern.exec(id)?.[1];

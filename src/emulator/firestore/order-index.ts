@@ -3,19 +3,16 @@ import type { QueryPlan, Row } from './query-plan.ts';
 import type { StoredDocument } from './values.ts';
 
 /**
- * The documents of a collection in the order of a query, so that its first rows are found without
- * sorting all.
+ * A collection's documents, kept sorted in a query's order so that the first rows are found without
+ * a full sort.
  */
 export type OrderIndex = {
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
-  /**
-   * From the first one on that does not come before the result of the query, to the last one that
-   * may be in it.
-   */
+  /** Iterates in order over the documents inside the query's range. */
   within(position: QueryPlan['position']): Iterable<StoredDocument>;
 };
 
-/** Rows stand in blocks, so that a new one moves few others. */
+/** Rows are stored in blocks of about this size, so that an insert shifts few rows. */
 const blockRows = 512;
 
 export function createOrderIndex(
@@ -28,7 +25,7 @@ export function createOrderIndex(
   for (let at = 0; at < sorted.length; at += blockRows)
     blocks.push(sorted.slice(at, at + blockRows));
 
-  /** The block that has a row, or would have it. */
+  /** The index of the block in which a row belongs. */
   const blockOf = (row: Row) =>
     Math.max(
       firstIndex(blocks, ([first]) => first !== undefined && compare(first, row) > 0) - 1,

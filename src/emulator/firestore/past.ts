@@ -2,26 +2,26 @@ import type { Change } from './documents.ts';
 import { documentBytes } from './storable.ts';
 import type { StoredDocument } from './values.ts';
 
-/** Production reads back an hour. */
+/** How far into the past production allows reads: one hour. */
 export const reachMicros = 3_600_000_000;
-/** A busy hour must not fill the memory. */
+/** Limits on the old versions kept, so that an hour of heavy writes cannot fill the memory. */
 export const mostVersions = 10_000;
 export const mostMebibytes = 8;
 
 /**
- * The versions that commits have replaced or deleted. A commit only appends to them: all searching
- * is left to who reads the past.
+ * The document versions that commits have replaced or deleted. A commit only appends to this log;
+ * reads at a past time do all the searching.
  */
 export type Past = {
   note(changes: Iterable<Change>, commitAtMicros: number): void;
-  /** From this instant on every version is known. */
+  /** The earliest time for which all versions are still available. */
   knownSinceMicros(): number;
   /**
-   * The versions that held at an instant and hold no longer, by name. The instant is a known one,
-   * or is being held.
+   * The versions that were current at `atMicros` and have since been replaced or deleted, by name.
+   * `atMicros` must be at or after `knownSinceMicros()`, or be pinned by `hold`.
    */
   replacedSince(atMicros: number): ReadonlyMap<string, StoredDocument>;
-  /** Keeps what held at an instant, beyond the limits, until the holder is released. */
+  /** Pins the versions that were current at `atMicros`, even beyond the limits, until `release`. */
   hold(holder: string, atMicros: number): void;
   release(holder: string): void;
 };
@@ -37,14 +37,17 @@ const heldAt = ({ document, untilMicros }: Version, atMicros: number) =>
   document.updatedAtMicros <= atMicros && atMicros < untilMicros;
 
 export function createPast(sinceMicros: number): Past {
-  /** Oldest first, from `first` on: the places before it are empty. */
+  /** Oldest first, starting at index `first`. Earlier slots are empty. */
   let versions: (Version | undefined)[] = [];
   let first = 0;
   let keptBytes = 0;
   let knownSinceMicros = sinceMicros;
   const holds = new Map<string, Hold>();
 
-  /** The latest hold that sees a version keeps it for all; without one it is gone. */
+  /**
+   * Gives an evicted version to the latest hold that needs it, which keeps it for all holds. If no
+   * hold needs the version, it is discarded.
+   */
   const handOver = (version: Version) => {
     let keeper: Hold | undefined;
     for (const hold of holds.values()) if (heldAt(version, hold.atMicros)) keeper = hold;

@@ -5,7 +5,7 @@ import { compareText } from './text-order.ts';
 /** The segments of a field path: `` a.`b.c` `` is `['a', 'b.c']`. */
 export type FieldPath = readonly string[];
 
-/** What a path calls the document itself. */
+/** The special field path that refers to the document's name. */
 export const nameField = '__name__';
 
 const databasePattern = /^projects\/[^/]+\/databases\/[^/]+$/;
@@ -33,7 +33,7 @@ export function rootOf(database: string): string {
   return `${database}/documents`;
 }
 
-/** Refuses a name that is not one of a document in this database. */
+/** Throws unless `name` is a valid document name in this database. */
 export function checkDocument(database: string, name: string, checkEach = checkId): void {
   const root = `${rootOf(database)}/`;
   if (!name.startsWith(root))
@@ -47,12 +47,15 @@ export function checkDocument(database: string, name: string, checkEach = checkI
   });
 }
 
-/** Refuses what is neither the root of this database nor one of its documents. */
+/** Throws unless `parent` is this database's document root or a valid document name in it. */
 export function checkParent(database: string, parent: string): void {
   if (parent !== rootOf(database)) checkDocument(database, parent);
 }
 
-/** A reference may be longer than any document's name: as a cursor it only marks a place. */
+/**
+ * Validates a reference value. Its ids have no length limit, because a reference in a cursor only
+ * marks a position.
+ */
 export function checkReference(name: string): void {
   checkDocument(databaseOf(name), name, checkSpelling);
 }
@@ -74,7 +77,7 @@ export function checkFieldName(name: string): void {
   checkBytes('a field name', name);
 }
 
-/** Ids and the names of fields have the same limit. */
+/** Checks the length limit, which is the same for ids and field names. */
 function checkBytes(what: string, text: string): void {
   if (text.length <= nameLimitBytes / 3) return;
   const bytes = Buffer.byteLength(text);
@@ -108,7 +111,9 @@ export function parseFieldPath(text: string): FieldPath {
   return segments;
 }
 
-/** A path of a field that can be written or projected, so not the document's name. */
+/**
+ * Parses a field path for a write or a projection. Reserved names such as `__name__` are rejected.
+ */
 export function parseStoredPath(text: string): FieldPath {
   const path = parseFieldPath(text);
   for (const segment of path) {
@@ -119,7 +124,7 @@ export function parseStoredPath(text: string): FieldPath {
 }
 
 /**
- * A path that a query may look at: that of a stored field, or the `__type__` that marks a vector.
+ * Parses a field path for a query, which may also use `__type__`, the field that marks a vector.
  */
 export function parseQueriedPath(text: string): FieldPath {
   const path = parseFieldPath(text);
@@ -127,7 +132,7 @@ export function parseQueriedPath(text: string): FieldPath {
   return path;
 }
 
-/** One spelling for each path: with backticks only where a segment needs them. */
+/** Normalizes a field path, keeping backticks only around segments that need them. */
 export function canonicalPath(text: string): string {
   if (!text.includes('`')) return text;
   const spelled = (segment: string) =>
@@ -135,12 +140,12 @@ export function canonicalPath(text: string): string {
   return parseFieldPath(text).map(spelled).join('.');
 }
 
-/** Paths compare segment by segment, whatever their spelling. */
+/** Compares field paths segment by segment, ignoring backtick quoting. */
 export function comparePaths(left: string, right: string): number {
   return compareText(parseFieldPath(left).join('\u0000'), parseFieldPath(right).join('\u0000'));
 }
 
-/** The ids that follow a path in the names below it, each once. */
+/** The distinct ids that directly follow `path` in the given descendant names. */
 export function idsBelow(path: string, names: readonly string[]): string[] {
   return [...new Set(names.map((name) => name.slice(path.length + 1).split('/', 1)[0] ?? ''))];
 }

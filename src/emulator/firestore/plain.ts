@@ -1,8 +1,8 @@
 import { type Fields, numberOf, type Value, vectorItems } from './values.ts';
 
 /**
- * A value as a test wants to compare it: whole numbers beyond what a double holds are bigints,
- * references are document names.
+ * A Firestore value as plain JavaScript, for test assertions. Integers outside the safe range are
+ * bigints, and references are document names.
  */
 export type PlainValue =
   | null

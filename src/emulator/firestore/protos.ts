@@ -2,8 +2,8 @@ import protobuf from 'protobufjs';
 import { type Protos, readProtos } from '../core/grpc.ts';
 
 /**
- * The protos of the server's client, and `Write.verify`, which they lack: Firebase's SDKs send it
- * for what a transaction has only read.
+ * The protos of the server client library, plus `Write.verify`, which they lack. Firebase's SDKs
+ * send `verify` for documents that a transaction has read but not written.
  */
 export function firestoreProtos(): Protos {
   const protos = readProtos('@google-cloud/firestore');

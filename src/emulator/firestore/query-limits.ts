@@ -20,9 +20,9 @@ const negations = new Set(['NOT_EQUAL', 'NOT_IN', 'IS_NOT_NULL', 'IS_NOT_NAN']);
 const choices = new Set(['IN', 'ARRAY_CONTAINS_ANY']);
 
 /**
- * Refuses a well-formed query that production does not run, whatever indexes it has.
+ * Rejects a well-formed query that production would not run with any index.
  *
- * @param inequalities the fields that its filter bounds
+ * @param inequalities the fields that have inequality filters
  */
 export function checkLimits(
   parent: string,
@@ -87,7 +87,7 @@ function checkCombination(filter: Filter, conditions: readonly Condition[]): voi
   const branchings = conditions.filter(({ op }) => choices.has(op)).length + orsIn(filter);
   if (negated[0] === 'NOT_IN' && branchings > 0)
     throw invalidArgument('a query with NOT_IN may have no IN, ARRAY_CONTAINS_ANY or OR');
-  // Most queries have too little to break what follows, and are not multiplied out.
+  // Most queries are too simple to fail the check below, so skip expanding their filter.
   if (
     branchings < 2 &&
     orsIn(filter) === 0 &&
@@ -112,7 +112,8 @@ function orsIn(filter: Filter): number {
 type Alternative = readonly Condition[];
 
 /**
- * The filter multiplied out: a choice stands in as many alternatives as it has different values.
+ * Expands a filter to disjunctive normal form. `in` and `array-contains-any` give one alternative
+ * for each distinct value.
  */
 function alternativesOf(filter: Filter): readonly Alternative[] {
   if (filter.filterType !== 'compositeFilter')
@@ -163,7 +164,7 @@ function checkOrders({ orderBy }: StructuredQuery, inequalities: readonly string
     );
 }
 
-/** Only the orders that are given count, not those that follow from the query. */
+/** Validates cursors against the explicit sort orders. Implicit orders do not count. */
 function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
   for (const cursor of [startAt, endAt])
     for (const [index, value] of cursor?.values.entries() ?? []) {
@@ -176,7 +177,10 @@ function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
     }
 }
 
-/** No index of a field spans collections of different ids. */
+/**
+ * A query without a collection id can use only the document name, because no field index spans
+ * collections with different ids.
+ */
 function checkByNameAlone({ orderBy }: StructuredQuery, conditions: readonly Condition[]): void {
   const isByName = orderBy.every(
     ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',

@@ -24,15 +24,15 @@ type AggregationRequest = QueryRequest & {
 
 type Executed = { readonly answers: readonly object[]; readonly cost: Cost };
 
-/** An aggregation reads no document: so many entries of the index count as one. */
+/** An aggregation reads only the index. This many index entries are billed as one document read. */
 const indexEntriesOfRead = 1_000;
 /**
- * A search for the nearest looks at every vector that passes its filter: so many count as one
- * document.
+ * A nearest-neighbour search scans every vector that passes its filter. This many vectors are
+ * billed as one document read.
  */
 const vectorsOfRead = 100;
 
-/** @param counted told how many documents each call reads, as production bills them */
+/** @param counted receives the document reads of each call, as production bills them */
 export function queryMethods(
   databases: Databases,
   parts: CallParts,
@@ -46,7 +46,7 @@ export function queryMethods(
     aggregations?: readonly Aggregation[],
   ): readonly object[] | Promise<readonly object[]> => {
     const queried = databases.above(request.parent);
-    // Refused before the read begins a transaction that nobody would end.
+    // Validate first, so that an invalid request does not leave a new transaction open.
     if (aggregations) aggregated([], aggregations);
     const query = aggregations ? inAggregatedOrder(request.parent, given, aggregations) : given;
     const plan = planned(request.parent, query);
@@ -72,8 +72,8 @@ export function queryMethods(
   };
 
   /**
-   * The metrics go with the last answer. A plan alone has no read time: a client would take that
-   * for an empty result.
+   * Adds the explain metrics to the last response. A plan-only response has no read time, because a
+   * client would treat that as an empty result.
    */
   const explained = (
     planSummary: object,
@@ -113,7 +113,7 @@ function documentsOf({ query, readTime }: Reader, plan: QueryPlan): Executed {
   const { rows, skipped } = query(plan);
   const answer = answering(plan.select);
   const answers: object[] = rows.map(({ document }) => ({ document: answer(document), readTime }));
-  // An empty result needs a read time too, or the client waits for one.
+  // An empty result still needs a response with a read time, which the client waits for.
   if (answers.length === 0 || skipped > 0) answers.unshift({ readTime, skippedResults: skipped });
   const documents = rows.length + skipped;
   const vectors = plan.vector ? query(plan.vector.searched).rows.length : 0;

@@ -20,8 +20,8 @@ import { compareNames } from './text-order.ts';
 import { compareValues, type StoredDocument, type Value } from './values.ts';
 
 /**
- * A query's rows, and the last document it had to look at: what is sorted after it cannot change
- * the result.
+ * A query's rows. `last` is the last row if the limit was reached: documents that sort after it
+ * cannot change the result.
  */
 export type QueryResult = {
   readonly rows: readonly Row[];
@@ -66,7 +66,7 @@ export function runQuery(plan: QueryPlan, documents: Documents): QueryResult {
     : queryAmong(plan, documents.scan(plan.scope, plan.equalities));
 }
 
-/** The same among documents in any order. */
+/** Runs a query over unsorted candidate documents. */
 export function queryAmong(plan: QueryPlan, candidates: Iterable<StoredDocument>): QueryResult {
   return resultOf(plan, firstRows(plan, candidates, plan.offset + plan.limit));
 }
@@ -80,7 +80,10 @@ function resultOf({ offset, limit }: QueryPlan, rows: readonly Row[]): QueryResu
   };
 }
 
-/** Whether a document takes part in the result of a query, given the last row it looked at. */
+/**
+ * Returns a test of whether a document affects a query's result: it matches the query, and does not
+ * sort after `last`.
+ */
 export function takesPart({ scope, rowOf, compare }: QueryPlan, last: Row | undefined): Predicate {
   return (document) => {
     if (!inScope(scope, parentOf(document.name))) return false;
@@ -101,7 +104,10 @@ function rowsInOrder(plan: QueryPlan, sorted: Iterable<StoredDocument>): Row[] {
   return rows;
 }
 
-/** Sorting thousands of rows for the first ten would cost more than all the rest. */
+/**
+ * The first `count` rows in order. For a small count, this avoids a full sort, which would dominate
+ * the query's cost.
+ */
 function firstRows(plan: QueryPlan, candidates: Iterable<StoredDocument>, count: number): Row[] {
   const rows: Row[] = [];
   const mayBeCut = count < 1_000;
@@ -123,8 +129,8 @@ function scopeOf(parent: string, from: StructuredQuery['from']): Scope {
 }
 
 /**
- * What the caller asked for, then the fields of inequalities, then the name, in the direction of
- * the last order given.
+ * The full sort order: the explicit orders, then the inequality fields, then the document name. The
+ * implicit orders use the direction of the last explicit order.
  */
 function ordersOf(orderBy: StructuredQuery['orderBy'], inequalities: readonly string[]): Order[] {
   const orders = orderBy.map(({ field, direction }) => {
@@ -145,7 +151,9 @@ function orderOf(fieldPath: string, descending: boolean): Order {
   return { fieldPath, operand: operandOf(fieldPath), descending };
 }
 
-/** A document that lacks a field of the order is no row. */
+/**
+ * A document's sort keys; undefined if it lacks a sort field, which excludes it from the result.
+ */
 function keysOf(orders: readonly Order[], document: StoredDocument): Value[] | undefined {
   const keys: Value[] = [];
   for (const { fieldPath, operand } of orders) {
@@ -171,8 +179,9 @@ function compareRows(orders: readonly Order[], left: Row, right: Row): number {
 }
 
 /**
- * A cursor stands just before or just after the rows that begin with its values; the bounds of the
- * first field hold too.
+ * Returns a function that locates a document relative to the query's range. The cursors and the
+ * bounds on the first sort field define that range. A cursor lies just before or just after the
+ * rows whose sort keys begin with its values.
  */
 function positionIn(
   orders: readonly Order[],

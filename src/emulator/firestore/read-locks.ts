@@ -3,15 +3,15 @@ import type { Change } from './documents.ts';
 import type { Predicate } from './filters.ts';
 
 /**
- * Who has read what. Locks are shared: they stop nobody from reading, they only tell whose reads a
- * change would make untrue. A query locks its result: every document that takes part in it, or
- * would.
+ * Tracks what each transaction has read. The locks are shared and never block a read; they identify
+ * the transactions whose reads a change would invalidate. A query locks its result range, including
+ * documents that would enter the result.
  */
 export type ReadLocks<Holder> = {
   lockDocument(holder: Holder, name: string): void;
   lockResult(holder: Holder, takesPart: Predicate): void;
   release(holder: Holder): void;
-  /** Everybody who has read what these changes touch. */
+  /** The holders whose reads these changes would invalidate. */
   holdersOf(changes: Iterable<Change>): Set<Holder>;
 };
 
@@ -56,7 +56,7 @@ export function createReadLocks<Holder>(): ReadLocks<Holder> {
   };
 }
 
-/** Whether a document takes part before or after its change. */
+/** Whether the changed document matches the predicate before or after the change. */
 export function touches(takesPart: Predicate, { before, after }: Change): boolean {
   return (before !== undefined && takesPart(before)) || (after !== undefined && takesPart(after));
 }

@@ -14,7 +14,7 @@ import { streaming } from './streaming.ts';
 import { type CountReads, collectionIdOf } from './usage.ts';
 import { referenceOf } from './values.ts';
 
-/** @param counted told how many documents each call reads, as production bills them */
+/** @param counted receives the document reads of each call, as production bills them */
 export function readMethods(databases: Databases, parts: CallParts, counted: CountReads) {
   return {
     GetDocument: unary(

@@ -68,7 +68,7 @@ export type FirestoreOptions = CallParts & {
   readonly production?: boolean;
 };
 
-/** @throws Error that names the entry of `indexes` which is wrong */
+/** @throws Error that names the invalid entry of `indexes` */
 export function createFirestoreEmulator({
   lockTimeoutMs = 20_000,
   indexes,

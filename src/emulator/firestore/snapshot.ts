@@ -8,7 +8,7 @@ import type { QueryPlan, Scope } from './query-plan.ts';
 import type { TextEquality } from './text-index.ts';
 import type { StoredDocument } from './values.ts';
 
-/** The documents as of one instant. It is good until the next commit. */
+/** A view of the documents at one instant, valid until the next commit. */
 export type Snapshot = {
   get(name: string): StoredDocument | undefined;
   query(plan: QueryPlan): QueryResult;
@@ -40,8 +40,8 @@ export function snapshotAt(atMicros: number, documents: Documents, past: Past): 
 }
 
 /**
- * @throws RpcError for an instant that production does not read at, or of which not every version
- * is known
+ * Validates a read time, and returns it in microseconds.
+ * @throws RpcError if production would reject the time, or its versions are no longer kept
  */
 export function readableMicros(
   readTime: Timestamp,

@@ -14,11 +14,11 @@ export const requestLimitBytes = 10_485_760;
 const valueLimitBytes = 1_048_487;
 const depthLimit = 20;
 const mostDimensions = 2_048;
-/** The years 1 to 9999. */
+/** The valid range of timestamps: the years 1 to 9999. */
 const leastSeconds = -62_135_596_800;
 const mostSeconds = 253_402_300_799;
 
-/** The fields as they are stored: names and types checked, instants cut to microseconds. */
+/** Validates field names and values for storage, and truncates timestamps to microseconds. */
 export function storableFields(fields: Fields, depth = 0): Fields {
   const stored: Record<string, Value> = {};
   for (const [name, value] of Object.entries(fields)) {
@@ -80,8 +80,8 @@ export function storableValue(value: Value, depth = 0): Value {
 }
 
 /**
- * Refuses what a query cannot compare with: what cannot be stored, except that its arrays may hold
- * arrays and vectors.
+ * Validates a value in a filter or cursor. The rules for stored values apply, except that arrays
+ * may contain arrays and vectors.
  */
 export function checkComparable(value: Value): void {
   if (value.valueType === 'arrayValue') {
@@ -121,7 +121,7 @@ export function storableItem(item: Value, depth = 0): Value {
   return storableValue(item, depth);
 }
 
-/** What a document counts against its limit, by Firestore's storage size rules. */
+/** A document's size by Firestore's storage size rules, which the size limit applies to. */
 export function documentBytes(name: string, fields: Fields): number {
   return nameBytes(name) + fieldsBytes(fields) + 32;
 }
@@ -161,13 +161,18 @@ export function valueBytes(value: Value): number {
 
 const textBytes = (text: string) => Buffer.byteLength(text) + 1;
 
-/** Only what follows `/documents/` counts, each segment with one byte, and 16 for the name. */
+/**
+ * The size of a document name: the segments after `/documents/`, plus one byte for each segment,
+ * plus 16 bytes.
+ */
 function nameBytes(name: string): number {
   const path = name.slice(name.indexOf('/documents/') + '/documents/'.length);
   return textBytes(path) + 16;
 }
 
-/** Refuses paths of which one holds another: which of them would win is not defined. */
+/**
+ * Rejects overlapping field paths, such as `a` and `a.b`, because the result would be undefined.
+ */
 export function checkDisjoint(paths: readonly FieldPath[]): void {
   const keys = paths.map((path) => path.map((segment) => `${segment}\u0000`).join('')).sort();
   for (const [index, key] of keys.entries()) {

@@ -9,8 +9,8 @@ import {
 } from '../core/grpc.ts';
 
 /**
- * One method that answers a request with several messages, all of them of one instant. A handler
- * that may have waited calls `checkWanted`, which throws if the caller has hung up meanwhile.
+ * Wraps a server-streaming method whose responses all come from one instant. A handler that may
+ * have waited calls `checkWanted`, which throws if the client has cancelled in the meantime.
  */
 export function streaming<Request extends { readonly database?: string; readonly parent?: string }>(
   rpc: string,
@@ -22,8 +22,8 @@ export function streaming<Request extends { readonly database?: string; readonly
 ): (call: ServerWritableStream<Request, unknown>) => void {
   return (call) => {
     const respond = async () => {
-      // Where headers came, the Node client passes an error on; else it tries again twice, 7 s in
-      // all, whatever the code.
+      // Send headers first. Without them, the Node client retries any error twice, for 7 s in
+      // total, before it reports the error.
       call.sendMetadata(new grpc.Metadata());
       const site = { rpc, resource: call.request.database || call.request.parent || '' };
       const before = beforeCall(site, parts);

@@ -1,22 +1,22 @@
 import type { StoredDocument } from './values.ts';
 
-/** A field that must hold this text. */
+/** A filter that requires a field to equal a string. */
 export type TextEquality = { readonly field: string; readonly text: string };
 
 /**
- * The documents of a collection by the texts that their fields hold; of each field from the first
- * query on that asks for it.
+ * Indexes a collection's documents by the string values of their fields. A field is indexed when a
+ * query first filters on it.
  */
 export type TextIndex = {
   /**
-   * Few documents, among them all that fulfil the equalities; `undefined` where all have to be
-   * looked at.
+   * A small superset of the documents that satisfy the equalities; `undefined` if the caller must
+   * scan the whole collection.
    */
   candidates(equalities: readonly TextEquality[]): ReadonlyMap<string, StoredDocument> | undefined;
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
 };
 
-/** So few are looked at as fast as found. */
+/** Smaller collections are scanned, which is as fast as an index lookup. */
 const fewDocuments = 100;
 
 export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>): TextIndex {

@@ -1,8 +1,6 @@
 import { numericIdOf } from './numeric-ids.ts';
 
-/**
- * Order of the UTF-8 bytes: as the code units, except that surrogates come after everything else.
- */
+/** Ranks a UTF-16 code unit so that strings sort in UTF-8 byte order: surrogates come last. */
 function rank(codeUnit: number): number {
   if (codeUnit < 0xd800) return codeUnit;
   return codeUnit < 0xe000 ? codeUnit + 0x2000 : codeUnit - 0x800;
@@ -13,8 +11,8 @@ export function compareText(left: string, right: string): number {
 }
 
 /**
- * Names compare segment by segment, so a segment's end comes before any character. Numeric ids come
- * first, by their numbers.
+ * Compares document names segment by segment, so the end of a segment sorts before any character.
+ * Numeric ids sort first, in numeric order.
  */
 export function compareNames(left: string, right: string): number {
   if (left === right) return 0;

@@ -6,7 +6,7 @@ import type { Time } from '../core/time.ts';
 import type { CommitResponse, DatabaseJournal, KeptOutcome } from './journaled.ts';
 import { ageIn, type Priority, transactionId } from './priority.ts';
 
-/** What the commit of a transaction answers, again and again. */
+/** The outcome of a transaction's commit, which a repeated commit returns again. */
 export type CommitResult =
   | { readonly kind: 'committed'; readonly response: CommitResponse }
   | { readonly kind: 'refused'; readonly error: RpcError };
@@ -24,13 +24,14 @@ export type Transaction = {
   readonly whenEnded: Set<() => void>;
 };
 
-/** How long a transaction may go unused, and how long it may take in all. */
+/** A transaction expires after `idleMs` without use, or `totalMs` after it began. */
 const idleMs = 60_000;
 const totalMs = 270_000;
-/** A client tries a commit again, with the same id, for up to ten minutes. */
+/** How long outcomes are kept. Clients retry a commit with the same id for up to ten minutes. */
 const rememberedMs = 600_000;
 /**
- * Nor do that many others commit between its two tries, and a busy hour must not fill the memory.
+ * Limits the memory for outcomes under load. Fewer transactions than this are expected to commit
+ * between two attempts of one commit.
  */
 const mostRemembered = 20_000;
 
@@ -41,16 +42,17 @@ export type Transactions = {
   nextPriority(): Priority;
   isLive(transaction: Transaction): boolean;
   /**
-   * @throws RpcError the outcome of a transaction that was refused; INVALID_ARGUMENT for one that
-   * is over or unknown
+   * Returns an open transaction, and restarts its idle timeout.
+   * @throws RpcError the original error if the transaction was rejected; INVALID_ARGUMENT if it has
+   * otherwise ended or is unknown
    */
   live(id: string): Transaction;
   outcomeOf(id: string): CommitResult | undefined;
-  /** Releases what the transaction holds; one without an outcome is as if it had never been. */
+  /** Ends a transaction and releases its locks. Without an outcome, no record of it remains. */
   end(transaction: Transaction, outcome?: CommitResult): void;
-  /** The same for an id, if it is that of a live one. */
+  /** Ends the transaction with this id, if it is open, without recording an outcome. */
   endById(id: string): void;
-  /** How many are live. */
+  /** The number of open transactions. */
   count(): number;
   forgetOutcomes(): void;
   close(): void;
@@ -69,7 +71,7 @@ export function createTransactions({
   kept,
   whenEnded,
 }: TransactionsParts): Transactions {
-  // Ids of an emulator that ran before on the same port must not meet ours.
+  // A random prefix avoids collisions with the ids of an earlier emulator on the same port.
   const prefix = randomUUID();
   let serial = 0;
   const live = churnMap<string, { readonly transaction: Transaction; cancelExpiry: () => void }>();
@@ -80,8 +82,8 @@ export function createTransactions({
   for (const { id, response, forgetAtMs } of kept)
     outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
   /**
-   * The ids of the outcomes, oldest first. A map finds its first entry only behind all that were
-   * deleted.
+   * The ids of the outcomes, oldest first. Reading a Map's first entry would be slow, because the
+   * iterator has to skip all deleted entries.
    */
   const byAge = readyQueue<string>();
   for (const { id } of kept) byAge.push(id);
@@ -107,8 +109,8 @@ export function createTransactions({
     const forgetAtMs = nowMs + rememberedMs;
     outcomes.set(id, { outcome, forgetAtMs });
     byAge.push(id);
-    // One that was refused changed nothing: after a restart its id is unknown, which sends the
-    // client to a new run all the same.
+    // A rejected commit changed nothing, so it is not persisted. After a restart its id is unknown,
+    // which also makes the client rerun the transaction.
     if (outcome.kind === 'committed')
       journal.remember({ id, response: outcome.response, forgetAtMs });
   };
@@ -116,7 +118,7 @@ export function createTransactions({
     outcomes.delete(id);
     journal.forget(id);
   };
-  /** Reads move the end; the one timer looks again when it fires. */
+  /** Reads postpone the expiry, so the timer checks it again on firing and re-arms if needed. */
   const watchExpiry = (transaction: Transaction): (() => void) =>
     time.at(expiresAtMs(transaction), () => {
       const entry = live.get(transaction.id);

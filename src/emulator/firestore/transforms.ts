@@ -16,7 +16,7 @@ import {
 
 type Items = { readonly values: readonly Value[] };
 
-/** A `DocumentTransform.FieldTransform` as it arrives. */
+/** A `DocumentTransform.FieldTransform` in its wire format. */
 export type FieldTransform = { readonly fieldPath: string } & (
   | { readonly transformType: 'setToServerValue'; readonly setToServerValue: string }
   | { readonly transformType: 'increment'; readonly increment: Value }
@@ -26,7 +26,7 @@ export type FieldTransform = { readonly fieldPath: string } & (
   | { readonly transformType: 'removeAllFromArray'; readonly removeAllFromArray: Items }
 );
 
-/** `value` is stored, `result` is told to the caller (null where an array changed). */
+/** `value` is stored, and `result` is returned to the caller (null for array transforms). */
 export type Transformed = { readonly value: Value; readonly result: Value };
 
 export function transformed(
@@ -38,7 +38,7 @@ export function transformed(
     case 'setToServerValue': {
       if (transform.setToServerValue !== 'REQUEST_TIME')
         throw invalidArgument(`server value ${transform.setToServerValue} is not known`);
-      // Whole milliseconds, as the proto promises, though commit times have microseconds.
+      // Truncate to milliseconds, as the proto specifies, although commit times have microseconds.
       return same(timestampValueOf(timestampOf(Math.floor(commitAtMicros / 1_000) * 1_000)));
     }
     case 'increment':
@@ -90,7 +90,10 @@ function sum(current: Value | undefined, operand: Value): Value {
   return doubleOf(asDouble(current) + asDouble(operand));
 }
 
-/** Equal numbers of different types keep the stored one; NaN wins over every number. */
+/**
+ * The maximum (`sign` 1) or minimum (-1). On a tie, such as 3 and 3.0, the stored value stays. If
+ * either value is NaN, the result is NaN.
+ */
 function extreme(current: Value | undefined, operand: Value, sign: 1 | -1): Value {
   if (!current || !isNumber(current)) return operand;
   if (isNaNValue(current) || isNaNValue(operand)) return doubleOf(Number.NaN);

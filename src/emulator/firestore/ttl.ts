@@ -5,12 +5,12 @@ import { timestampOf } from './instants.ts';
 import { parseFieldPath, rootOf } from './paths.ts';
 import type { StoredDocument } from './values.ts';
 
-/** A field whose timestamp says from when on a document of the collection group may be deleted. */
+/** Names the timestamp field that holds the expiry time of a collection group's documents. */
 export type TtlPolicy = { readonly collectionGroup: string; readonly field: string };
 
 /**
- * Deletes what has expired, each document for itself as production does; one that changes meanwhile
- * stays. Returns how many went.
+ * Deletes the expired documents, each in its own commit as production does. A document that changes
+ * during the sweep is kept. Returns the number of deleted documents.
  */
 export async function sweepExpired(
   name: string,

@@ -4,9 +4,9 @@ import { targetOf, type Write } from './writes.ts';
 /** Operations on the documents of a collection group, as production bills them. */
 export type DocumentUsage = {
   readonly reads: number;
-  /** A write that changes nothing counts too. */
+  /** Document writes, including writes that change nothing. */
   readonly writes: number;
-  /** The delete of a missing document counts too. */
+  /** Document deletes, including deletes of missing documents. */
   readonly deletes: number;
   /**
    * Writes and deletes in rejected commits, for example after a failed precondition. The other

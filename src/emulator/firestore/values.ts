@@ -12,7 +12,8 @@ export type StoredDocument = {
 };
 
 /**
- * A `google.firestore.v1.Value` as it arrives and as it is stored; nothing changes one in place.
+ * A `google.firestore.v1.Value` in its wire format, which is also the stored format. Values are
+ * never mutated.
  */
 export type Value =
   | { readonly valueType: 'nullValue'; readonly nullValue: 'NULL_VALUE' }
@@ -68,12 +69,17 @@ const typeOrders = {
 } as const;
 const vectorOrder = 9;
 
-/** Where a value's type stands among the types; values of one order compare by what they hold. */
+/**
+ * The rank of a value's type in Firestore's sort order. Values of equal rank compare by content.
+ */
 export function typeOrder(value: Value): number {
   return vectorItems(value) ? vectorOrder : typeOrders[value.valueType];
 }
 
-/** A vector is a map on the wire: `{ __type__: '__vector__', value: [ … ] }`. */
+/**
+ * The elements of a vector; undefined for other values. On the wire, a vector is the map `{
+ * __type__: '__vector__', value: [ … ] }`.
+ */
 export function vectorItems(value: Value): readonly Value[] | undefined {
   if (value.valueType !== 'mapValue') return undefined;
   const { __type__: type, value: items } = value.mapValue.fields;
@@ -89,7 +95,7 @@ export function isNaNValue(value: Value): boolean {
   return value.valueType === 'doubleValue' && Number.isNaN(value.doubleValue);
 }
 
-/** The number a value stands for, exact; 0 for what is none. */
+/** The exact number in a numeric value; 0 for any other type. */
 export function numberOf(value: Value): number | bigint {
   if (value.valueType === 'doubleValue') return value.doubleValue;
   if (value.valueType !== 'integerValue') return 0;
@@ -97,8 +103,8 @@ export function numberOf(value: Value): number | bigint {
 }
 
 /**
- * Firestore's order over all values; 0 means equal for filters and array transforms (3 and 3.0, NaN
- * and NaN).
+ * Compares two values in Firestore's sort order. Filters and array transforms treat a result of 0
+ * as equal, for example 3 and 3.0, or NaN and NaN.
  */
 export function compareValues(left: Value, right: Value): number {
   const byType = typeOrder(left) - typeOrder(right);

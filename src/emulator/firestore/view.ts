@@ -4,11 +4,11 @@ import type { QueryPlan, Row } from './query-plan.ts';
 import { touches } from './read-locks.ts';
 import type { StoredDocument } from './values.ts';
 
-/** What a listener sees of the database, kept up with the commits. */
+/** The result set of one listen target, updated after each commit. */
 export type View = {
-  /** All of it; a document that is watched by its name and is not there counts as gone. */
+  /** The initial result. A missing document that is watched by name is listed in `gone`. */
   first(): ViewChange;
-  /** What changes of it by a commit that has just been applied. */
+  /** Updates the view for a commit that was just applied, and returns the difference. */
   after(changes: readonly Change[]): ViewChange;
 };
 
@@ -40,8 +40,8 @@ function partedBy(
 }
 
 /**
- * Without a limit each document stands for itself; with one, a document that leaves lets another
- * one in.
+ * The view of a query. Without a limit or offset, each changed document is tested on its own.
+ * Otherwise the query is rerun, because a document that leaves the result lets another in.
  */
 export function queryView(plan: QueryPlan, documents: Documents): View {
   return Number.isFinite(plan.limit) || plan.offset > 0

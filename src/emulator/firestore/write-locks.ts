@@ -3,7 +3,7 @@ import type { Change } from './documents.ts';
 import type { StoredDocument } from './values.ts';
 import { type CommitPlan, targetOf, type Write } from './writes.ts';
 
-/** The documents that a commit needs to itself, by name, with what it would make of them. */
+/** The documents that a commit must lock exclusively, by name, with the planned change of each. */
 export type WriteLocks = ReadonlyMap<string, Change>;
 
 /**

@@ -23,7 +23,7 @@ type UpdateRequest = {
 };
 
 export function writeMethods(databases: Databases, parts: CallParts) {
-  /** One write, and the document as it is then. */
+  /** Commits one write, and returns the resulting document. */
   const writeOne = async (
     write: { name: string; fields: Fields } & Pick<Write, 'updateMask' | 'currentDocument'>,
     mask: Mask | null,

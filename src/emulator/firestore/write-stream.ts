@@ -30,14 +30,17 @@ const rpc = 'Firestore.Write';
 const noTransaction = Buffer.alloc(0);
 
 /**
- * The way that Firebase's SDKs write: a first request names the database, each further one is a
- * commit.
+ * Serves Write streams, which Firebase's SDKs use. The first request names the database, and each
+ * later request is a commit.
  *
- * Clients send ahead and match answers by their order, so one commit follows the other, and none
- * follows one that is refused.
+ * Clients pipeline requests and match responses by order. Commits therefore run one at a time, and
+ * a rejected commit ends the stream.
  */
 export function createWriteStreams(databases: Databases, parts: CallParts): WriteStreams {
-  /** The open ones with their databases; empty before the first request. */
+  /**
+   * The database of each open stream, keyed by the function that fails the stream. The name is
+   * empty until the first request.
+   */
   const streams = new Map<Fail, string>();
   let serial = 0;
 
@@ -49,7 +52,7 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
     };
     const answerTo = ({ writes }: WriteRequest, database: string) => {
       if (position === 0) return { streamId: String(serial++) };
-      // A slow call may outlast its stream.
+      // Skip the commit if the stream ended while a `slow-call` fault delayed it.
       return writes.length > 0 && streams.has(fail)
         ? databases.named(database).commit(writes, noTransaction)
         : {};

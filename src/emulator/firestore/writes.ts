@@ -21,19 +21,21 @@ export type Precondition =
   | { readonly conditionType: 'exists'; readonly exists: boolean }
   | { readonly conditionType: 'updateTime'; readonly updateTime: Timestamp };
 
-/** A `google.firestore.v1.Write` as it arrives. */
+/** A `google.firestore.v1.Write` in its wire format. */
 export type Write = {
-  /** Absent where the caller forgot it. */
+  /** Absent in a malformed request. */
   readonly operation?: 'update' | 'delete' | 'transform' | 'verify';
   readonly update?: { readonly name: string; readonly fields: Fields } | null;
   readonly delete?: string;
-  /** The name of a document that has to meet the precondition, and is left as it is. */
+  /** The name of a document that must meet the precondition but is not changed. */
   readonly verify?: string;
   readonly transform?: {
     readonly document: string;
     readonly fieldTransforms: readonly FieldTransform[];
   } | null;
-  /** Present and empty touches no field; absent replaces the document. */
+  /**
+   * The fields to update. An empty mask changes no field; without a mask, the document is replaced.
+   */
   readonly updateMask: Mask | null;
   readonly updateTransforms: readonly FieldTransform[];
   readonly currentDocument: Precondition | null;
@@ -51,13 +53,14 @@ export type CommitPlan = {
   readonly results: readonly WriteResult[];
 };
 
-/** For one document and commit. */
+/** The maximum number of field transforms per document in one commit. */
 const transformLimit = 500;
 
 /**
- * Decides what a commit changes: all of its writes in their order, each seeing the ones before.
+ * Computes a commit's changes without applying them. Writes are evaluated in order, and each sees
+ * the effect of the earlier writes.
  *
- * @throws RpcError of the first write that cannot be applied; then none is
+ * @throws RpcError for the first write that fails, which fails the whole commit
  */
 export function planCommit(
   database: string,
@@ -167,7 +170,7 @@ function written(
   return { after, result: { updateTime: timestampOf(commitAtMicros), transformResults } };
 }
 
-/** A masked path that the update does not hold is removed. */
+/** Applies an update mask. A field that is in the mask but not in the update is deleted. */
 function merged(before: Fields, update: Fields, mask: Mask | null): Fields {
   if (!mask) return update;
   const paths = mask.fieldPaths.map(parseStoredPath);
@@ -213,8 +216,8 @@ function checkPrecondition(
 }
 
 /**
- * A version that the document has had before is a lost race; one that it cannot have had is the
- * caller's mistake.
+ * Checks an `updateTime` precondition. A time before the stored version is a lost race
+ * (FAILED_PRECONDITION); a later time is the caller's mistake (INVALID_ARGUMENT).
  */
 function checkVersion(
   name: string,

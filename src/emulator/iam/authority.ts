@@ -16,16 +16,16 @@ export type PermissionUse = {
   readonly resource: string;
 };
 
-/** Knows the grants, decides on calls, and remembers what they needed. */
+/** Stores the grants, authorizes calls, and records the permissions that the calls needed. */
 export type Authority = Lookups & {
   /** Replaces the grants of an account. */
   grant(email: string, grants: readonly Grant[]): void;
   /**
-   * The account of a call: that of its access token on the owner's ports, or else that of its port.
+   * Identifies a call's account: by its access token on the owner's ports, otherwise by its port.
    * @throws UNAUTHENTICATED
    */
   callerOf(ofPort: string, authorization: string | undefined): string;
-  /** Those of the permissions that an account has on a resource. This does not count as a use. */
+  /** The subset of `permissions` that an account has on a resource. No use is recorded. */
   held(account: string, resource: string, permissions: readonly string[]): string[];
   /** @throws PERMISSION_DENIED */
   demand(account: string, rpc: string, needs: readonly Need[]): void;

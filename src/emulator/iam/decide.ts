@@ -14,7 +14,8 @@ export function isAllowed(
     permissions?.includes(permission) ?? rolePermissions.get(role)?.has(permission);
   if (grants.some((grant) => gives(grant) && covers(grant.on, resource))) return true;
   const names = [`serviceAccount:${email}`, `user:${email}`, 'allUsers', 'allAuthenticatedUsers'];
-  // Conditions are not evaluated. Taking one as met would pass a call that Google Cloud may refuse.
+  // Conditional bindings are ignored. Assuming that a condition holds could allow a call that
+  // Google Cloud rejects.
   return bindings.some(
     (binding) =>
       !binding.condition &&

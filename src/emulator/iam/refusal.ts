@@ -5,7 +5,10 @@ import type { Need } from '../core/methods.ts';
 /** Keeps the trailer below the 8 KiB that clients accept. */
 const longestName = 400;
 
-/** PERMISSION_DENIED in the words of the service, followed by what Google's words leave out. */
+/**
+ * Builds a PERMISSION_DENIED error: Google's message, followed by the account, permission and
+ * resource.
+ */
 export function refusalOf(rpc: string, account: string, need: Need): RpcError {
   const [permission = '', resource = ''] = [need.permission, need.resource].map((text) =>
     text.slice(0, longestName).toWellFormed(),

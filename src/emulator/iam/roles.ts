@@ -21,7 +21,10 @@ const pubsubPolicies = ['topics', 'subscriptions', 'snapshots', 'schemas'].flatM
   of(`pubsub.${kind}`, 'getIamPolicy setIamPolicy'),
 );
 
-/** Google has renamed `datastore.indexes` to `datastore.schemas`. The emulator's calls still ask for the former. */
+/**
+ * Google has renamed `datastore.indexes` to `datastore.schemas`. The emulator's calls still check
+ * the old name, so roles have both.
+ */
 const onIndexes = (verbs: string): string[] => [
   ...of('datastore.schemas', verbs),
   ...of('datastore.indexes', verbs),

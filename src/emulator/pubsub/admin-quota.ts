@@ -21,7 +21,10 @@ const messageMethods = new Set([
   'ModifyAckDeadline',
 ]);
 
-/** The first that is set names the request's own resource; a later one may be in another project. */
+/**
+ * The first field that is set names the request's own resource. Later fields may name another
+ * project.
+ */
 const resourceFields = [
   'parent',
   'project',

@@ -11,56 +11,56 @@ import { byPublishing, type PubsubMessage } from './messages.ts';
 import { createQueue } from './queue.ts';
 import { backoffMs, type SubscriptionSettings } from './settings.ts';
 
-/** A message without an ack, for inspection. */
+/** An unacked message, for inspection. */
 export type BacklogMessage = {
   readonly message: PubsubMessage;
-  /** Deliveries so far, of this process. */
+  /** The number of deliveries since the emulator started. */
   readonly deliveryAttempts: number;
   readonly lease: { readonly ackId: string; readonly untilMs: number } | undefined;
 };
 
-/**
- * What a subscription has to deliver now, and what it has delivered. Messages in a back-off are in
- * neither.
- */
+/** A subscription's ready and outstanding messages. Messages in a back-off count as neither. */
 export type Flow = {
   readonly hasReady: boolean;
   /** How many deliveries a connected consumer has not answered yet. */
   readonly unanswered: number;
-  /** The highest message id among them; 0 if there is none. */
+  /** The highest message id among the unanswered deliveries; 0 if there is none. */
   readonly newestId: number;
 };
 
-/** The messages of one subscription and what became of them. */
+/** The messages of one subscription, with their delivery state. */
 export type Backlog = Consumers & {
   add(message: PubsubMessage): void;
-  /** False for a stale or unknown id, which changes nothing. */
+  /** Acks a delivery. Returns false, and changes nothing, for a stale or unknown ack id. */
   acknowledge(ackId: string): boolean;
   /**
-   * 0 gives the message back; anything else moves the deadline. False for a stale or unknown id,
-   * which changes nothing.
+   * Sets the ack deadline to `ms` from now; 0 is a nack. Returns false, and changes nothing, for a
+   * stale or unknown ack id.
    */
   modifyDeadline(ackId: string, ms: number): boolean;
   /**
-   * Of what it holds and of `more` exactly those that `isWanted` are without an ack from now on,
-   * and available: no delivery of before counts any more.
+   * Resets the backlog for a seek. Among the stored messages and `more`, exactly those that pass
+   * `isWanted` become unacked and available. All outstanding leases end.
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   unacked(): readonly PubsubMessage[];
-  /** Copies of one message are in one part, which may be longer for them. */
+  /**
+   * One page of unacked messages. Duplicates of a message stay on one page, which may then exceed
+   * the limit.
+   */
   messages(part?: Part<string>): readonly BacklogMessage[];
   size(): number;
   flow(): Flow;
   /**
-   * Ends the back-offs and delays of its messages, and the leases that nobody will answer.
-   * @returns whether there was any
+   * Ends all back-offs and injected delays, and expires the leases that no consumer will answer.
+   * @returns whether there were any
    */
   expedite(): boolean;
-  /** The settings changed. */
+  /** Applies changed subscription or topic settings. */
   follow(): void;
-  /** Drops everything. */
+  /** Deletes all messages, and ends their leases. */
   clear(): void;
-  /** Ends its timers. */
+  /** Cancels the timers and ends the leases, without deleting messages. */
   close(): void;
 };
 
@@ -72,11 +72,14 @@ export type BacklogParts = {
   readonly nextAckId: () => string;
   readonly settings: () => SubscriptionSettings;
   readonly retentionMs: () => number;
-  /** False where there is nowhere to forward to; then the message stays. */
+  /**
+   * Publishes to the dead-letter topic. Returns false if that topic is missing; the message then
+   * stays in the backlog.
+   */
   readonly forwardDead: (item: Item) => boolean;
 };
 
-/** So that streams share the load. */
+/** The most messages that a consumer gets per turn, so that streams share the load. */
 const mostAtOnce = 100;
 
 export function createBacklog(parts: BacklogParts): Backlog {
@@ -84,8 +87,8 @@ export function createBacklog(parts: BacklogParts): Backlog {
   const { name, enableMessageOrdering } = settings();
   const site = { resource: name };
   /**
-   * Under exactly-once delivery a client whose ack lost its answer sends it again, and must not
-   * hear that it failed.
+   * Recently acked ids. Under exactly-once delivery, a client repeats an ack whose response was
+   * lost, and the repeat must succeed.
    */
   const acked = recentAckIds();
 
@@ -109,8 +112,8 @@ export function createBacklog(parts: BacklogParts): Backlog {
   };
   const finish = (item: Item) => {
     items.acked(item);
-    // An acked message never comes again under exactly-once delivery, so nothing takes it along
-    // there.
+    // Exactly-once delivery never redelivers an acked message, so the message leaves its ordering
+    // key's batch at once.
     const over = settings().enableExactlyOnceDelivery
       ? [item, ...queue.dropped(item)]
       : queue.acked(item);
@@ -143,7 +146,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     const taken: Item[] = [];
     let bytes = 0;
     const admit = (item: Item) => {
-      // A message larger than the whole room still goes out, alone.
+      // An idle consumer gets one message even if that message exceeds its byte limit.
       const alone = room.isIdle && taken.length === 0;
       if (taken.length >= most || (bytes + item.bytes > room.bytes && !alone)) return false;
       taken.push(item);
@@ -275,7 +278,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     },
     expedite() {
       const abandoned = leases.all().filter(isAbandoned);
-      // A lease that ends takes the later ones of its ordering key along.
+      // Expiring a lease also ends the later leases of its ordering key, so skip ended leases.
       for (const lease of abandoned) if (leases.find(lease.ackId) === lease) fail(lease, 'expired');
       return queue.endWaits() || abandoned.length > 0;
     },

@@ -1,7 +1,9 @@
 import type { Item } from './items.ts';
 import { msOf } from './messages.ts';
 
-/** What a dead letter says of where it came from (`docs/internals/facts.md` A.5). */
+/**
+ * A dead letter's attributes, including those that name its source (`docs/internals/facts.md` A.5).
+ */
 export function deadLetterAttributes(
   { message, failures }: Item,
   subscription: string,

@@ -3,34 +3,38 @@ import type { PubsubMessage } from './messages.ts';
 export type Delivery = {
   readonly ackId: string;
   readonly message: PubsubMessage;
-  /** From 1 on under a dead-letter policy, else 0. */
+  /** Counts from 1 if the subscription has a dead-letter policy; otherwise 0. */
   readonly deliveryAttempt: number;
   readonly bytes: number;
 };
 
-/** Who takes deliveries: a stream, a waiting pull, or the pusher. */
+/** A receiver of deliveries: a StreamingPull, a waiting Pull, or the push sender. */
 export type Consumer = {
   room(): { readonly messages: number; readonly bytes: number; readonly isIdle: boolean };
   leaseMs(): number;
-  /** How many messages of one ordering key it takes at once. */
+  /** How many messages of one ordering key the consumer takes at once. */
   readonly keyBatch: number;
   deliver(deliveries: readonly Delivery[]): void;
-  /** A lease of this consumer is over, by ack, nack or deadline. */
+  /** Called when a lease of this consumer ends by an ack, a nack or its deadline. */
   settled(bytes: number): void;
   /** A lease of this consumer has reached its deadline. */
   expired?(): void;
 };
 
 export type Consumers = {
-  /** Delivers to it from now on; returns its removal, which leaves its leases as they are. */
+  /**
+   * Starts delivering to a consumer. Returns a function that detaches the consumer without ending
+   * its leases.
+   */
   attach(consumer: Consumer): () => void;
   isAttached(consumer: Consumer): boolean;
-  /** Something to deliver came up, or room for it. */
+  /** Schedules a delivery pass. Call it when messages or consumer capacity become available. */
   wake(): void;
 };
 
 /**
- * Shares out what `take` leases to a consumer, one after the other, until nobody takes any more.
+ * Distributes messages round-robin: calls `take` for each consumer in turn, until no consumer gets
+ * any more.
  */
 export function createConsumers(take: (consumer: Consumer) => readonly Delivery[]): Consumers {
   let consumers: readonly Consumer[] = [];
@@ -46,8 +50,8 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
         progress = true;
         consumer.deliver(deliveries);
       }
-      // The first in turn is not always the same one. A pass that found nothing is no turn, or
-      // every second consumer would lose its own.
+      // Rotate which consumer goes first. Rotating after an empty pass too would skip every second
+      // consumer.
       const [first, ...rest] = consumers;
       if (first && progress) consumers = [...rest, first];
     }

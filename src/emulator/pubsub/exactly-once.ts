@@ -2,15 +2,15 @@ import { errorWithInfo } from '../core/error-info.ts';
 import { type RpcError, status } from '../core/grpc.ts';
 
 /**
- * How a request with stale ack ids is answered, whose other ids are applied. `faithful`: with
- * INVALID_ARGUMENT, as by the service; Google's clients take that for a failure of the others too.
- * `clean`: with UNAVAILABLE, upon which they send the others again.
+ * The response to a request that contains stale ack ids; its valid ids are applied either way.
+ * `faithful` returns INVALID_ARGUMENT, like the service, and Google's clients then treat the valid
+ * ids as failed too. `clean` returns UNAVAILABLE, and the clients then resend the valid ids.
  */
 export type StaleAnswer = 'faithful' | 'clean';
 
 /**
- * Says which ack ids are stale, under exactly-once delivery; the other ids of the request are
- * applied by then.
+ * Builds the error that lists the stale ack ids under exactly-once delivery. The request's other
+ * ids have already been applied.
  */
 export function staleAckIds(ackIds: readonly string[], answer: StaleAnswer): RpcError {
   const code = answer === 'clean' ? status.UNAVAILABLE : status.INVALID_ARGUMENT;
@@ -25,8 +25,8 @@ export function staleAckIds(ackIds: readonly string[], answer: StaleAnswer): Rpc
 }
 
 /**
- * Clients take trailers of 8 KiB, and one id has 40 bytes beside its own; nothing is said of what
- * does not fit.
+ * The ack ids that fit in the error's trailer; the rest go unreported. Clients accept trailers of
+ * up to 8 KiB, and each id adds 40 bytes of overhead.
  */
 function fitting(ackIds: readonly string[]): string[] {
   let leftBytes = 4_096;
@@ -38,7 +38,10 @@ function fitting(ackIds: readonly string[]): string[] {
 
 const leastRemembered = 50_000;
 
-/** The last ack ids that counted, in two halves: the older one is forgotten as a whole. */
+/**
+ * A bounded set of recently acked ids. It has two generations, and drops the older generation when
+ * the newer is full.
+ */
 export function recentAckIds(): { add(ackId: string): void; has(ackId: string): boolean } {
   let [older, newer] = [new Set<string>(), new Set<string>()];
   return {

@@ -22,14 +22,14 @@ export type Exports = {
   readonly bigtableConfig?: BigtableConfig | null;
 };
 
-/** By their names in an update mask. */
+/** The export settings, keyed by their names in an update mask. */
 export const exportFields = {
   bigquery_config: 'bigqueryConfig',
   cloud_storage_config: 'cloudStorageConfig',
   bigtable_config: 'bigtableConfig',
 } as const satisfies Record<string, keyof Exports>;
 
-/** The settings are checked and kept; the emulator writes to no other service. */
+/** Validates export settings. They are only stored: the emulator writes to no other service. */
 export function checkedExports({
   bigqueryConfig,
   cloudStorageConfig,

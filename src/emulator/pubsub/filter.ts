@@ -6,9 +6,10 @@ export type Filter = (attributes: Readonly<Record<string, string>>) => boolean;
 const longestBytes = 256;
 
 /**
- * Reads a subscription filter (`docs/internals/facts.md` A.8); the empty one takes everything.
+ * Parses a subscription filter (`docs/internals/facts.md` A.8). An empty filter matches every
+ * message.
  *
- * @throws INVALID_ARGUMENT with what was expected where
+ * @throws INVALID_ARGUMENT with the expected token and its position
  */
 export function parseFilter(text: string): Filter {
   if (text === '') return () => true;
@@ -28,9 +29,9 @@ type Token = {
 };
 type Tokens = {
   next(): Token;
-  /** Takes the next one if it is this word or sign. */
+  /** Consumes the next token if it is this word or symbol, and returns whether it was. */
   takes(value: string): boolean;
-  /** Takes the next one, which must be this word or sign. */
+  /** Consumes the next token, and throws unless it is this word or symbol. */
   expect(value: string): void;
   unexpected(wanted: string): Error;
 };
@@ -100,7 +101,7 @@ function unquoted(literal: string): string {
     );
 }
 
-/** Terms joined by AND alone or by OR alone; both together need parentheses. */
+/** Parses terms joined only by AND or only by OR. Mixing the two requires parentheses. */
 function expression(tokens: Tokens): Filter {
   const first = term(tokens);
   const joint = ['AND', 'OR'].find((word) => tokens.takes(word));

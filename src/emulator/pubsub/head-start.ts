@@ -4,29 +4,33 @@ import { realTime, type Time } from '../core/time.ts';
 import { receipt } from './receipt.ts';
 
 /**
- * The answer to a publish travels ahead of its messages, since tests compare a message with the id
- * that they were given. Only the sending waits: a message is stored and leased at once, so
- * deadlines and inspection do not notice.
+ * Lets a publish response reach the client before the messages are delivered, because tests compare
+ * a received message with the id that the publish returned. Only sending is delayed: messages are
+ * stored and leased at once, so deadlines and inspection are unaffected.
  */
 export type HeadStart = {
-  /** A publish has been applied and is about to be answered. */
+  /** Call it after a publish is applied and before its response is sent. */
   give(messages: number, connection: Http2Session | undefined): void;
   /**
-   * Resolves once every publish so far has had its head start; undefined where none is under way.
-   * They resolve in their order.
+   * Resolves once the responses of all publishes so far have had their head start; undefined if
+   * none is pending. The promises resolve in order.
    */
   over(): Promise<void> | undefined;
 };
 
 /**
- * A clock without timers settles in two turns of the event loop, whatever time the emulator keeps.
+ * Waits two turns of the event loop, even under manual time: that is how long a real clock without
+ * timers takes to settle.
  */
 const twoTurns = realTime().settled;
 
-/** Publishes that come at about the same moment share one head start. */
+/** A group of publishes that arrive at about the same time and share one head start. */
 type Round = { readonly connections: Set<Http2Session>; messages: number };
 
-/** So many messages at once are load, which a wait for its publishers would slow down. */
+/**
+ * A round with this many messages is bulk load. It does not wait for the publishers to read their
+ * responses, which would reduce throughput.
+ */
 const bulk = 100;
 
 export function createHeadStart(time: Time, journal: Journal): HeadStart {
@@ -36,9 +40,9 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
   const pass = async (round: Round, earlier: Promise<void> | undefined) => {
     await twoTurns();
     open = undefined;
-    // The publisher hears of a folder that cannot be written.
+    // A failed write to the data folder is reported to the publisher, so ignore it here.
     await journal.saved()?.catch(() => {});
-    // The body of an answer and its trailers leave in turns of their own.
+    // Node sends a response's body and its trailers in separate turns of the event loop.
     await twoTurns();
     if (round.messages < bulk) await Promise.all([...round.connections].map(receipt));
     await earlier;
@@ -49,7 +53,7 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
       if (latest === own) latest = undefined;
     });
     latest = own;
-    // Manual time moves on only when subscribers could read what was held back.
+    // Manual time must not advance until subscribers have had time to read the delayed messages.
     void time.track(own.then(twoTurns));
     return round;
   };
@@ -64,8 +68,8 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
 }
 
 /**
- * Sends the answers of one stream in their order, each after the head start that was under way when
- * it came up.
+ * Sends the responses of one stream in order. Each response waits for the head start that was
+ * pending when it was added.
  */
 export function createHeldAnswers(headStart: HeadStart, send: (answer: object) => void) {
   const held: object[] = [];
@@ -80,7 +84,10 @@ export function createHeldAnswers(headStart: HeadStart, send: (answer: object) =
       if (over !== undefined) void over.then(sendNext);
       else sendNext();
     },
-    /** The stream ends, and what it has leased would else be stuck until its deadline. */
+    /**
+     * Sends all held responses when the stream ends. Otherwise their messages would stay leased
+     * until the ack deadline.
+     */
     flush(): void {
       for (const answer of held.splice(0)) send(answer);
     },

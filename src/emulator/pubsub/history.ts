@@ -1,10 +1,7 @@
 import { type FaultKind, faultKinds } from '../core/faults.ts';
 import type { Time } from '../core/time.ts';
 
-/**
- * `expired`: the ack deadline of a delivery passed. `dropped`: the subscription retains the message
- * no longer.
- */
+/** `expired`: a delivery's ack deadline passed. `dropped`: the message's retention period ended. */
 type Step = 'published' | 'delivered' | 'acked' | 'nacked' | 'expired' | 'dead' | 'dropped';
 
 export type HistoryEvent = {
@@ -21,14 +18,14 @@ export type HistoryEvent = {
 export type MessageUsage = { readonly publishes: number; readonly deliveries: number };
 
 /**
- * The last events of all messages. It holds ids and instants alone, so that no message outlives its
- * ack by it.
+ * The most recent events of all messages. It stores only ids and times, so it keeps no acked
+ * message in memory.
  */
 export type History = {
   note(kind: Step | FaultKind, messageId: string, resource: string): void;
-  /** Oldest first; of one message, or of all. */
+  /** The events of one message, or of all messages, oldest first. */
   events(messageId?: string): readonly HistoryEvent[];
-  /** Since the start; `clear` leaves it. */
+  /** Counts since the start. `clear` does not reset them. */
   usage(): MessageUsage;
   clear(): void;
 };
@@ -36,8 +33,8 @@ export type History = {
 const mostEvents = 10_000;
 
 /**
- * A ring of numbers and names that are there anyway: three events come with each message, and none
- * makes an object.
+ * A ring buffer of numbers and existing strings. Each message causes three events, so recording an
+ * event allocates no object.
  */
 export function createHistory(time: Time): History {
   const instants = new Float64Array(mostEvents);

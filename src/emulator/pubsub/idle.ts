@@ -1,25 +1,25 @@
 import type { Time } from '../core/time.ts';
 
 export type IdleTimer = {
-  /** It is used now. */
+  /** Records a use, which restarts the idle period. */
   touch(): void;
-  /** The time to live changed. */
+  /** Applies a changed time to live. */
   follow(): void;
   stop(): void;
 };
 
 export type IdleParts = {
   readonly time: Time;
-  /** Undefined where it never runs out. */
+  /** The time to live; undefined if the resource never expires. */
   readonly ttlMs: () => number | undefined;
-  /** Whether it is in use without a break. */
+  /** Whether the resource is in continuous use, such as by an open stream. */
   readonly isInUse: () => boolean;
   readonly expired: () => void;
 };
 
 /**
- * Runs out once nothing has used a thing for its time to live. One timer, which looks again where
- * there was a use meanwhile.
+ * Calls `expired` once a resource has been unused for its time to live. A use does not reset the
+ * timer; the timer re-arms itself on firing if there was a use.
  */
 export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts): IdleTimer {
   let usedAtMs = time.nowMs();

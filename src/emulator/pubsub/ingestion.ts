@@ -1,6 +1,6 @@
 import { invalidArgument } from '../core/grpc.ts';
 
-/** As it stands on the wire; `source` names the field that is set. */
+/** A topic's ingestion settings in their wire format. `source` names the field that is set. */
 export type IngestionSettings = { readonly source?: string } & Readonly<Record<string, unknown>>;
 
 const required: Readonly<Record<string, readonly string[]>> = {
@@ -10,7 +10,7 @@ const required: Readonly<Record<string, readonly string[]>> = {
   cloudStorage: ['bucket'],
 };
 
-/** The settings are checked and kept; the emulator never calls the source. */
+/** Validates ingestion settings. They are only stored: the emulator never calls the source. */
 export function checkedIngestion(asked: IngestionSettings): IngestionSettings {
   const { source } = asked;
   if (!source) throw invalidArgument('ingestion_data_source_settings names no source');

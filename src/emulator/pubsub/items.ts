@@ -4,37 +4,37 @@ import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
 import { msOf, type PubsubMessage, sizeOf } from './messages.ts';
 
-/** A message of one subscription, as long as something may deliver it. */
+/** A message in one subscription's backlog, kept for as long as it may still be delivered. */
 export type Item = {
   readonly serial: number;
   readonly message: PubsubMessage;
   readonly bytes: number;
-  /** Deliveries that ended by a nack or a deadline. */
+  /** The number of deliveries that ended with a nack or an expired deadline. */
   failures: number;
   deliveries: number;
   /**
-   * It stays while the subscription retains it, and while a redelivery of an earlier one of its key
-   * would take it along.
+   * An acked message is kept while the subscription retains acked messages, or while a redelivery
+   * of an earlier message with its ordering key would redeliver it too.
    */
   acked: boolean;
-  /** Nothing delivers it any more. */
+  /** The item has been removed from the backlog, and queues skip it. */
   gone: boolean;
-  /** It came once more after its ack; a fault does that once. */
+  /** The `redeliver-after-ack` fault has hit this item. It does so at most once. */
   replayed: boolean;
   lease: Lease | undefined;
 };
 
-/** A delivery that is out: it ends by an ack, a nack or its deadline. */
+/** An outstanding delivery. It ends with an ack, a nack or its deadline. */
 export type Lease = {
   readonly ackId: string;
   readonly item: Item;
   readonly consumer: Consumer;
   untilMs: number;
-  /** A fault dropped its ack, so its consumer sends no other. */
+  /** A fault dropped the ack, so the consumer will not answer this delivery again. */
   isAckDropped?: true;
 };
 
-/** What a subscription holds, in the order of publishing. */
+/** The stored messages of a subscription, in publish order. */
 export type Items = {
   add(
     message: PubsubMessage,
@@ -42,18 +42,18 @@ export type Items = {
   ): Item;
   failed(item: Item): void;
   acked(item: Item): void;
-  /** An acked one is to be delivered again. */
+  /** Marks an acked item as unacked, for redelivery. */
   revived(item: Item): void;
   /**
-   * No redelivery takes this acked one along any more: it goes, unless the subscription retains it.
+   * Call it once an acked item can no longer be redelivered with its ordering key. Removes the
+   * item, unless the subscription retains acked messages.
    */
   release(item: Item): void;
   remove(item: Item): void;
-  /** Those without an ack. */
   unacked(): readonly Item[];
   all(): readonly Item[];
   size(): number;
-  /** The settings changed. */
+  /** Applies changed retention settings. */
   follow(): void;
   clear(): void;
   close(): void;
@@ -65,7 +65,7 @@ export type ItemsParts = {
   readonly name: string;
   readonly retentionMs: () => number;
   readonly retainsAcked: () => boolean;
-  /** Its retention is over. */
+  /** Called when an item's retention period ends. */
   readonly expire: (item: Item) => void;
 };
 
@@ -75,7 +75,7 @@ type Saved = {
   readonly acked: boolean;
 };
 
-/** Reads back what the journal holds. */
+/** Starts with the messages stored in the journal. */
 export function createItems({
   time,
   journal,
@@ -86,7 +86,7 @@ export function createItems({
 }: ItemsParts): Items {
   const kind = `pubsub/messages of ${name}`;
   const items = churnMap<number, Item>();
-  /** Acked, and here for replays alone. */
+  /** Acked items that are kept only for seeks. */
   const retained = new Set<Item>();
   let serials = 0;
   let size = 0;
@@ -103,7 +103,7 @@ export function createItems({
   };
 
   const endOf = ({ message }: Item) => msOf(message.publishTime) + retentionMs();
-  /** One timer for all: they end in the order of publishing. */
+  /** One timer serves all items, because they expire in publish order. */
   const arm = () => {
     const [oldest] = items.values();
     cancelSweep = oldest && time.at(endOf(oldest), sweep);
@@ -168,8 +168,8 @@ export function createItems({
     acked(item) {
       item.acked = true;
       size -= 1;
-      // After a restart nothing takes an acked one along: what was out is available, and that
-      // begins at the first without an ack.
+      // After a restart, delivery resumes at the first unacked message and redelivers no acked
+      // message. An acked message is therefore persisted only if it is retained.
       if (retainsAcked()) note(item);
       else forget(item);
     },

@@ -5,7 +5,7 @@ import type { Item, Lease } from './items.ts';
 
 export type Leases = {
   start(ackId: string, item: Item, consumer: Consumer): Lease;
-  /** Undefined for a stale or unknown ack id. */
+  /** Returns undefined for a stale or unknown ack id. */
   find(ackId: string): Lease | undefined;
   extend(lease: Lease, ms: number): void;
   end(lease: Lease): void;
@@ -15,8 +15,8 @@ export type Leases = {
 type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
 
 /**
- * Leases that end at one instant share a timer: a batch goes out in one ms, and hardly one of its
- * deadlines is ever reached.
+ * Leases with the same deadline share a timer, because a batch is delivered within one ms and its
+ * deadlines are rarely reached.
  */
 export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
   const byAckId = churnMap<string, Lease>();
@@ -25,7 +25,7 @@ export function createLeases(time: Time, expired: (lease: Lease) => void): Lease
   const runOut = (untilMs: number) => {
     const due = dues.get(untilMs);
     dues.delete(untilMs);
-    // One that runs out may take others of its key along.
+    // Expiring a lease may end other leases of its ordering key, so skip ended leases.
     if (due) for (const lease of due.leases) if (byAckId.get(lease.ackId) === lease) expired(lease);
   };
   const schedule = (lease: Lease) => {

@@ -2,15 +2,15 @@ import type { Journal } from '../core/journal.ts';
 import { readyQueue } from '../core/ready-queue.ts';
 import { msOf, type PubsubMessage } from './messages.ts';
 
-/** Messages kept for a replay, by a topic or a snapshot. */
+/** Messages that a topic or a snapshot retains for seeks. */
 export type MessageLog = {
   add(message: PubsubMessage): void;
-  /** Forgets what was published until then, at that instant too. */
+  /** Deletes the messages published at or before `atMs`. */
   dropUntil(atMs: number): void;
   all(): readonly PubsubMessage[];
 };
 
-/** Reads back what the journal holds for its owner. */
+/** Starts with the owner's messages stored in the journal. */
 export function createMessageLog(journal: Journal, owner: string): MessageLog {
   const kind = `pubsub/log of ${owner}`;
   const messages = readyQueue<PubsubMessage>();

@@ -2,7 +2,7 @@ import { invalidArgument } from '../core/grpc.ts';
 
 export type Timestamp = { readonly seconds: string; readonly nanos: number };
 
-/** As it stands on the wire; id and time are the service's. */
+/** A message in its wire format. The service assigns the id and the publish time. */
 export type PubsubMessage = {
   readonly data: Buffer;
   readonly attributes: Readonly<Record<string, string>>;
@@ -11,7 +11,7 @@ export type PubsubMessage = {
   readonly orderingKey: string;
 };
 
-/** What a publisher gives. */
+/** The message fields that a publisher sets. */
 export type MessageContent = Pick<PubsubMessage, 'data' | 'attributes' | 'orderingKey'>;
 
 const limits = {
@@ -29,7 +29,10 @@ export const sizeOf = ({ data, attributes, orderingKey }: MessageContent): numbe
     data.length + Buffer.byteLength(orderingKey),
   );
 
-/** Refuses the whole request: nothing of it is stored (`docs/internals/facts.md` A.3). */
+/**
+ * Validates a publish. One invalid message rejects the whole request (`docs/internals/facts.md`
+ * A.3).
+ */
 export function checkPublish(messages: readonly MessageContent[]): void {
   if (messages.length === 0) throw invalidArgument('the request holds no messages');
   if (messages.length > limits.messages)
@@ -90,6 +93,6 @@ export const timestampOf = (atMs: number): Timestamp => ({
 export const msOf = ({ seconds, nanos }: Timestamp): number =>
   Number(seconds) * 1_000 + nanos / 1_000_000;
 
-/** In the order of publishing: ids are given in it. */
+/** Sorts messages in publish order, which is the order of their ids. */
 export const byPublishing = (left: PubsubMessage, right: PubsubMessage): number =>
   Number(left.messageId) - Number(right.messageId);

@@ -2,7 +2,7 @@ import { alreadyExists, invalidArgument, notFound, type RpcError } from '../core
 
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 
-/** `projects/P/topics/T` and the like. */
+/** Validates a resource name such as `projects/P/topics/T`. */
 export function checkName(
   kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas',
   name: string,
@@ -32,7 +32,9 @@ export const projectOf = (name: string): string => name.split('/').slice(0, 2).j
 
 const idOf = (name: string) => name.slice(name.lastIndexOf('/') + 1);
 
-/** Both begin with the words of the service, which programs look for. */
+/**
+ * The messages of `missing` and `taken` start with the service's wording, which programs match on.
+ */
 export const missing = (kind: string, name: string): RpcError =>
   notFound(`Resource not found (resource=${idOf(name)}). The ${kind} ${name} does not exist`);
 export const taken = (kind: string, name: string): RpcError =>
@@ -45,7 +47,9 @@ export type Mask = { readonly updateMask: { readonly paths: readonly string[] } 
 
 const mostPerPage = 1_000;
 
-/** A page token is the offset of the next page; what it lists is in the order of its making. */
+/**
+ * Returns one page of a list that is in creation order. The page token is the next page's offset.
+ */
 export function page<T>(
   all: readonly T[],
   { pageSize, pageToken }: Paging,
@@ -58,5 +62,5 @@ export function page<T>(
   return { items: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
 }
 
-/** What a subscription or snapshot has for its topic once that is gone. */
+/** The topic name that a subscription or snapshot reports after its topic is deleted. */
 export const deletedTopic = '_deleted-topic_';

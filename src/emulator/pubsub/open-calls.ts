@@ -4,7 +4,10 @@ import { realMonotonicMs } from '../core/time.ts';
 /** A call that waits for messages. */
 export type OpenCall = { readonly kind: 'stream' | 'pull'; end(error: RpcError): void };
 
-/** The open calls of a subscription. Workers stop and restart in real time, also under manual time. */
+/**
+ * The open calls of a subscription. Idle time is measured on the real clock even under manual time,
+ * because workers stop and restart in real time.
+ */
 export class OpenCalls extends Set<OpenCall> {
   #endedAtMs = realMonotonicMs();
 

@@ -2,23 +2,27 @@ import { readyQueue } from '../core/ready-queue.ts';
 import type { Item } from './items.ts';
 
 /**
- * The messages of one ordering key. At most one batch is out; a redelivered message takes all later
- * ones of its batch with it, acked or not (`docs/internals/facts.md` A.6).
+ * The messages of one ordering key. At most one batch is outstanding. When a message is
+ * redelivered, all later messages of its batch are redelivered too, even if they were acked
+ * (`docs/internals/facts.md` A.6).
  */
 export type OrderedKey = {
   add(item: Item): void;
   /**
-   * Offers the next batch in order, until one is not admitted; offers nothing while one is out or
-   * the key waits.
+   * Offers messages in order until `admit` rejects one, and returns the batch size. Offers nothing
+   * while a batch is outstanding or the key is paused.
    */
   takeBatch(most: number, admit: (item: Item) => boolean): number;
-  /** After an ack: the batch that is over by it. */
+  /** Call it after an ack. If the whole batch is acked, ends the batch and returns its items. */
   endBatch(): readonly Item[];
-  /** It leaves the order for good, as a dead letter does; returns the batch that is over by it. */
+  /**
+   * Removes an item permanently, such as a dead letter. Returns the batch's items if that completes
+   * the batch.
+   */
   dropped(item: Item): readonly Item[];
-  /** What goes back with the item: it and all after it in the batch. */
+  /** Requeues the item and all later items of its batch, and returns them. */
   failed(item: Item): readonly Item[];
-  /** Each wait needs a resume of its own. */
+  /** Pauses delivery for the key. Each `wait` needs its own `resume`. */
   wait(): void;
   resume(): void;
   isReady(): boolean;
@@ -27,9 +31,9 @@ export type OrderedKey = {
 
 export function orderedKey(): OrderedKey {
   const unseen = readyQueue<Item>(({ gone }) => gone);
-  /** Goes out again before what is unseen. */
+  /** Items to redeliver, which go before the `unseen` items. */
   let returned: readonly Item[] = [];
-  /** Delivered and in order; an acked one stays until all are acked. */
+  /** The outstanding batch, in order. Acked items stay in it until all its items are acked. */
   let batch: Item[] = [];
   let waits = 0;
 

@@ -10,7 +10,7 @@ export type PublishRequest = {
   readonly messages: readonly MessageContent[];
 };
 
-/** The methods of google.pubsub.v1.Publisher, named as on the wire. */
+/** The handlers of google.pubsub.v1.Publisher, keyed by RPC name. */
 export function publisherMethods({
   topics,
   subscriptions,
@@ -26,7 +26,7 @@ export function publisherMethods({
     UpdateTopic: ({ topic, updateMask }: { topic: TopicSettings | null } & Mask) => {
       if (!topic) throw invalidArgument('topic is missing');
       const updated = topics.update(topic, updateMask?.paths ?? []);
-      // How long they keep messages may have changed with it.
+      // The topic's retention affects how long its subscriptions keep messages.
       for (const { backlog } of attached(topic.name)) backlog.follow();
       return updated;
     },

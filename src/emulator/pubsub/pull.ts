@@ -5,12 +5,12 @@ import type { Source } from './subscription.ts';
 
 export type PullRequest = {
   readonly most: number;
-  /** How long it waits for the first message. */
+  /** How long the pull waits for the first message. */
   readonly waitMs: number;
   readonly cancelled: AbortSignal;
 };
 
-/** One pull: what is there, or the first that comes. */
+/** Serves one Pull: returns the available messages, or waits for the first to arrive. */
 export function pull(
   source: Source,
   time: Time,
@@ -48,7 +48,7 @@ export function pull(
     calls.add(call);
     const detach = backlog.attach(consumer);
     const cancelWait = waitMs > 0 ? time.after(waitMs, nothing) : () => {};
-    // What is there is delivered in a microtask of its own, which this one follows.
+    // Available messages are delivered in an earlier microtask, so they win over this one.
     if (waitMs === 0) queueMicrotask(nothing);
     cancelled.addEventListener('abort', nothing, { once: true });
   });

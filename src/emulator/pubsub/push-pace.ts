@@ -13,7 +13,7 @@ export type PushPace = {
   stop(): void;
 };
 
-/** How many pushes are under way at once: one more with each ack, half with each nack. */
+/** The number of concurrent pushes. Each ack adds one, and each nack halves it. */
 const window = { start: 100, least: 50, most: 1_000 } as const;
 
 const nacksBefore = 10;
@@ -21,9 +21,9 @@ const leastPauseMs = 100;
 const mostPauseMs = 60_000;
 
 /**
- * The pace outside production mode. It only keeps a dead endpoint from occupying both sides: after
- * ten nacks in a row it pauses for 100 ms, and twice as long after each nack that follows a pause,
- * a minute at most.
+ * The push pace outside production mode. It only stops a dead endpoint from causing a busy loop:
+ * after ten consecutive nacks, pushes pause for 100 ms. Each nack after a pause doubles the pause,
+ * up to a minute.
  */
 export function lenientPace(time: Time, wake: () => void, hasRetryPolicy: () => boolean): PushPace {
   let size: number = window.start;
@@ -39,8 +39,8 @@ export function lenientPace(time: Time, wake: () => void, hasRetryPolicy: () => 
     },
     nacked() {
       size = Math.max(Math.floor(size / 2), window.least);
-      // A retry policy spaces them by itself. What was under way when the pause began says nothing
-      // new.
+      // A retry policy already spaces out the retries. A nack during a pause belongs to an earlier
+      // push, so it does not count.
       if (hasRetryPolicy() || isPaused()) return;
       nacks += 1;
       if (nacks < nacksBefore) return;

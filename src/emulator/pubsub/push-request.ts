@@ -11,11 +11,11 @@ const loopbackAgent = new http.Agent({ keepAlive: true, timeout: 5_000 });
 
 export type PushRequests = {
   /**
-   * The status of the answer; 0 where there was none before the ack deadline. A 102 counts by
-   * itself, which `fetch` would hide.
+   * Pushes a message, and returns the HTTP status; 0 if no response came before the ack deadline. A
+   * 102 counts as the response, which `fetch` would hide.
    */
   post(delivery: Delivery, settings: SubscriptionSettings): Promise<number>;
-  /** Breaks off what is under way, and sends nothing more. */
+  /** Aborts the open requests, and sends no more. */
   stop(): void;
 };
 
@@ -24,8 +24,8 @@ type Content = { readonly headers: Headers; readonly body: string | Buffer };
 
 export function createPushRequests(time: Time, identity: Identity): PushRequests {
   /**
-   * Neither a Set nor a signal for each: with both V8 keeps a request that has ended until a major
-   * collection.
+   * The open requests. With a Set, or an abort signal per request, V8 would keep finished requests
+   * until a major collection.
    */
   const open: http.ClientRequest[] = [];
   let isStopped = false;
@@ -84,7 +84,10 @@ async function authorization(
 
 const publishTimeOf = ({ message }: Delivery) => new Date(msOf(message.publishTime)).toISOString();
 
-/** Both spellings of id and time, as the service sends them. */
+/**
+ * Builds the JSON envelope. Like the service, it has the id and publish time in both camelCase and
+ * snake_case.
+ */
 function wrapped(delivery: Delivery, { name }: SubscriptionSettings): Content {
   const { message, deliveryAttempt } = delivery;
   const { messageId, attributes, data, orderingKey } = message;
@@ -105,7 +108,10 @@ function wrapped(delivery: Delivery, { name }: SubscriptionSettings): Content {
   return { headers: { 'content-type': 'application/json' }, body: JSON.stringify(envelope) };
 }
 
-/** The data alone; what else there is goes into headers, where that is asked for. */
+/**
+ * Builds an unwrapped push: the body is the message data. With `writeMetadata`, the attributes and
+ * metadata go into headers.
+ */
 function unwrapped(delivery: Delivery, { name, pushConfig }: SubscriptionSettings): Content {
   const { message, deliveryAttempt } = delivery;
   if (!pushConfig?.noWrapper?.writeMetadata) return { headers: {}, body: message.data };
@@ -125,7 +131,7 @@ function unwrapped(delivery: Delivery, { name, pushConfig }: SubscriptionSetting
   return { headers, body: message.data };
 }
 
-/** An attribute may hold what no header can; it is left out then. */
+/** Whether an attribute is a valid HTTP header. Other attributes are left out of the push. */
 function isHeader(name: string, value: string): boolean {
   try {
     http.validateHeaderName(name);

@@ -11,7 +11,10 @@ import { lenientPace } from './push-pace.ts';
 import { createPushRequests } from './push-request.ts';
 import type { SubscriptionSettings } from './settings.ts';
 
-/** Anything else is a nack, 203 and redirects among it (`docs/internals/facts.md` A.9). */
+/**
+ * The statuses that ack a push. Any other status, including 203 and redirects, is a nack
+ * (`docs/internals/facts.md` A.9).
+ */
 const ackStatus = new Set([102, 200, 201, 202, 204]);
 
 export type PushParts = {
@@ -23,13 +26,13 @@ export type PushParts = {
   readonly production: boolean;
   readonly pushLimits?: PushLimits | undefined;
   readonly settings: () => SubscriptionSettings;
-  /** The endpoint took a message. */
+  /** Called when the endpoint acks a message. */
   readonly acked: () => void;
 };
 
 /**
- * Posts a subscription's messages to its endpoint; returns its end, which leaves what is under way
- * to its deadline.
+ * Starts pushing a subscription's messages to its endpoint. Returns a function that stops pushing;
+ * outstanding deliveries then stay leased until their deadline.
  */
 export function startPush(
   backlog: Backlog,

@@ -4,23 +4,28 @@ import type { Item } from './items.ts';
 import { type OrderedKey, orderedKey } from './ordered-key.ts';
 
 /**
- * What a subscription has to deliver and has not out: messages in their turn, and each ordering key
- * in its own.
+ * A subscription's messages that await delivery: one FIFO queue for unordered messages, and one for
+ * each ordering key.
  */
 export type Queue = {
   /**
-   * Behind all others, or behind those of its key; then it waits `delayMs`, and its key with it.
+   * Appends an item to its queue. `delayMs` delays the item, and with it the item's whole ordering
+   * key.
    */
   push(item: Item, delayMs?: number): void;
-  /** Offers in order what may go out, of each key one batch, until one is not admitted. */
+  /**
+   * Offers the deliverable items in order, one batch per ordering key, until `admit` rejects an
+   * item.
+   */
   offer(keyBatch: number, admit: (item: Item) => boolean): void;
-  /** Returns the acked messages that no redelivery takes along any more. */
+  /** Records an ack. Returns the acked items that can no longer be redelivered with their key. */
   acked(item: Item): readonly Item[];
-  /** It is not delivered again; returns as `acked` does. */
+  /** Removes an item permanently. The result is the same as for `acked`. */
   dropped(item: Item): readonly Item[];
   /**
-   * Puts a delivered one back, to go out again after `delayMs`, with all later ones of its key that
-   * are out: `back`.
+   * Requeues a delivered item for redelivery after `delayMs`, together with the later outstanding
+   * items of its ordering key. `back` lists the requeued items, and `over` the acked items of a
+   * batch that this completes.
    */
   returned(
     item: Item,
@@ -36,7 +41,7 @@ export type Queue = {
 export type QueueParts = {
   readonly time: Time;
   readonly isOrdered: boolean;
-  /** A wait is over. */
+  /** Called when a delay ends. */
   readonly wake: () => void;
 };
 
@@ -44,7 +49,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
   let ready = readyQueue<Item>(({ gone }) => gone);
   const keys = new Map<string, OrderedKey>();
   const readyKeys = new Set<string>();
-  /** What ends each wait, by the function that cancels its timer. */
+  /** The function that ends each delay, keyed by the function that cancels its timer. */
   const timers = new Map<() => void, () => void>();
 
   const nameOf = ({ message }: Item) => (isOrdered ? message.orderingKey : '');
@@ -67,7 +72,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
     key.wait();
     later(delayMs, () => {
       key.resume();
-      // A key that was empty meanwhile is another one when it comes again.
+      // If the key ran empty during the delay, the map may now hold a new object for that name.
       if (keys.get(name) === key) note(name, key);
     });
   };
@@ -91,7 +96,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
         const key = keys.get(name);
         const taken = key?.takeBatch(keyBatch, admit);
         if (key) note(name, key);
-        // One that is ready still was not admitted; one that is not has gone, by its retention.
+        // If the key is still ready, the consumer is full. Otherwise its messages have expired.
         if (taken === 0 && readyKeys.has(name)) break;
       }
       for (let next = ready.peek(); next && admit(next); next = ready.peek()) ready.take();
@@ -108,7 +113,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       const name = nameOf(item);
       const key = keys.get(name);
       if (!key) {
-        // Lets go of what is gone at the front, where messages without a consumer end by their age.
+        // `peek` frees removed items at the front. Without a consumer, expired messages would pile
+        // up there.
         ready.peek();
         return [];
       }

@@ -3,10 +3,15 @@ import { realTime } from '../core/time.ts';
 
 const machine = realTime();
 
-/** A client that is blocked, or stands in a debugger, must not hold up the others. */
+/**
+ * Limits the wait, so that a client that is blocked or paused in a debugger does not delay others.
+ */
 const patienceMs = 100;
 
-/** Resolves once the client has read what was sent to it so far: it answers a PING only then. */
+/**
+ * Resolves once the client has read everything sent so far, which its reply to an HTTP/2 PING
+ * proves.
+ */
 export function receipt(connection: Http2Session): Promise<void> | undefined {
   if (connection.destroyed) return undefined;
   return new Promise((resolve) => {

@@ -21,7 +21,7 @@ export function checkDefinition(schema: Definition | null | undefined): Definiti
   return schema;
 }
 
-/** @throws INVALID_ARGUMENT where publishers or subscribers of the one would break by the other */
+/** @throws INVALID_ARGUMENT if the new revision would break existing publishers or subscribers */
 export function checkCompatible(before: Definition, next: Definition): void {
   const reason =
     before.type === next.type
@@ -36,7 +36,10 @@ export function checkEncoding(encoding: string): void {
     throw invalidArgument(`the encoding is ${encoding}; it must be JSON or BINARY`);
 }
 
-/** @throws INVALID_ARGUMENT where the data fits none of them, with the reason of the first */
+/**
+ * Returns the first schema that the data matches.
+ * @throws INVALID_ARGUMENT if it matches none, with the reason from the first schema
+ */
 export function firstFitting<Schema extends Definition>(
   schemas: readonly Schema[],
   encoding: string,
@@ -52,8 +55,8 @@ export function firstFitting<Schema extends Definition>(
 }
 
 /**
- * Each says why something is refused, or undefined. A definition is parsed once, when it is first
- * needed.
+ * The checks of one schema language. Each returns the reason for a rejection, or undefined. A
+ * definition is parsed once, on first use.
  */
 function reasonsOf<Parsed>(language: Language<Parsed>) {
   const known = new WeakMap<Definition, Parsed>();

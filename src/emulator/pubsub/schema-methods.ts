@@ -29,9 +29,9 @@ function listPage(revisions: readonly Revision[], request: WithView & Paging) {
   return { schemas: request.view === 'FULL' ? items : items.map(basic), nextPageToken };
 }
 
-/** The methods of google.pubsub.v1.SchemaService, named as on the wire. */
+/** The handlers of google.pubsub.v1.SchemaService, keyed by RPC name. */
 export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
-  /** A name may end in `@REVISION`. */
+  /** Finds the revision named by an `@REVISION` suffix, or else the schema's newest revision. */
   const find = (name: string) => {
     const at = name.lastIndexOf('@');
     return at < 0

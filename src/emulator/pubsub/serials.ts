@@ -10,7 +10,7 @@ export type Serials = { nextMessageId(): string; nextAckId(): string };
  */
 const firstMessageId = (): number => Date.now() * 1_000;
 
-/** Refuses what was never an ack id, which a stale one was. */
+/** Rejects malformed ack ids. Expired ids are accepted. */
 export function checkMade(field: string, ackIds: readonly string[]): void {
   const other = ackIds.find((ackId) => !/^\d+-\d+$/.test(ackId));
   if (other !== undefined)
@@ -27,7 +27,7 @@ export function createSerials(journal: Journal): Serials {
   const counts: Counts = saved?.[1] ?? { starts: 0, messages: 0 };
   counts.messages = Math.max(counts.messages, firstMessageId());
   let acks = 0;
-  // No lease survives a restart: the number of the start tells its ack ids from all before.
+  // Ack ids include the number of starts, so that ids from before a restart match no new lease.
   counts.starts += 1;
   journal.put(kind, 'counts', counts);
   return {

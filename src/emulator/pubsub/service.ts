@@ -98,7 +98,9 @@ export type PubsubOptions = CallParts & {
   readonly production?: boolean;
 };
 
-/** google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy. */
+/**
+ * Emulates google.pubsub.v1.Publisher, Subscriber and SchemaService, and google.iam.v1.IAMPolicy.
+ */
 export function createPubsubEmulator(
   { ordering = 'batch', exactlyOnce = 'faithful', production = false, ...options }: PubsubOptions,
   pushLimits?: PushLimits,

@@ -19,7 +19,7 @@ export type RetryPolicy = {
   readonly maximumBackoff: Duration | null;
 };
 
-/** A subscription as it stands on the wire. */
+/** A subscription in its wire format. */
 export type SubscriptionSettings = Exports & {
   readonly name: string;
   readonly topic: string;
@@ -51,7 +51,7 @@ export const msOfDuration = ({ seconds, nanos }: Duration): number =>
   Number(seconds) * 1_000 + nanos / 1_000_000;
 const duration = (seconds: number): Duration => ({ seconds: String(seconds), nanos: 0 });
 
-/** Checks what was asked for and fills in what was not (`docs/internals/facts.md` A.3, A.5). */
+/** Validates subscription settings, and fills in defaults (`docs/internals/facts.md` A.3, A.5). */
 export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
   refuseUnsupported(asked);
   const retention = asked.messageRetentionDuration ?? duration(7 * day);
@@ -121,7 +121,9 @@ function checkPushConfig(config: PushConfig | null): void {
   }
 }
 
-/** A policy without a ttl: the subscription never expires. */
+/**
+ * Validates an expiration policy. A policy without a ttl means that the subscription never expires.
+ */
 function checkExpiration(policy: SubscriptionSettings['expirationPolicy']): void {
   if (policy?.ttl)
     within(
@@ -165,10 +167,7 @@ const changeable = {
   ...exportFields,
 } as const satisfies Record<string, keyof SubscriptionSettings>;
 
-/**
- * Changes the masked fields alone; name, topic, ordering and filter are fixed once the subscription
- * exists.
- */
+/** Applies an update mask. The name, topic, ordering and filter cannot be changed. */
 export function updated(
   current: SubscriptionSettings,
   asked: SubscriptionSettings,
@@ -188,8 +187,8 @@ export function updated(
 }
 
 /**
- * How long after its `failures`-th failed delivery a message waits: the least doubled each time, at
- * most the most.
+ * The delay before a redelivery. It starts at the minimum back-off, and doubles with each further
+ * failure up to the maximum.
  */
 export function backoffMs(policy: RetryPolicy | null, failures: number): number {
   if (!policy?.minimumBackoff || !policy.maximumBackoff) return 0;

@@ -5,7 +5,7 @@ import type { SnapshotSettings } from './snapshots.ts';
 import type { PubsubState } from './state.ts';
 import type { Subscription } from './subscription.ts';
 
-/** At most one of `time` and `snapshot`; the other is absent. */
+/** At most one of `time` and `snapshot` is set. */
 type SeekRequest = {
   readonly subscription: string;
   readonly time?: Timestamp | null;
@@ -15,10 +15,7 @@ type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & {
   readonly subscription: string;
 };
 
-/**
- * The methods of google.pubsub.v1.Subscriber that are about snapshots and replays, named as on the
- * wire.
- */
+/** The snapshot and seek handlers of google.pubsub.v1.Subscriber, keyed by RPC name. */
 export function snapshotMethods({ topics, snapshots, find }: PubsubState) {
   const seekToTime = ({ settings, seek }: Subscription, time: Timestamp) => {
     const fromMs = msOf(time);

@@ -7,7 +7,7 @@ import { createMessageLog, type MessageLog } from './message-log.ts';
 import { msOf, type PubsubMessage, type Timestamp, timestampOf } from './messages.ts';
 import { checkName, deletedTopic, missing, projectOf, taken } from './names.ts';
 
-/** As it stands on the wire. */
+/** A snapshot in its wire format. */
 export type SnapshotSettings = {
   readonly name: string;
   readonly topic: string;
@@ -17,8 +17,8 @@ export type SnapshotSettings = {
 
 export type Snapshots = {
   /**
-   * Of a subscription's messages without an ack, oldest first, and of all that its topic publishes
-   * from now on.
+   * Creates a snapshot that holds a subscription's unacked messages (given oldest first), and every
+   * message published to the topic from now on.
    */
   create(
     asked: {
@@ -38,7 +38,7 @@ export type Snapshots = {
   offer(topic: string, message: PubsubMessage): void;
   topicDeleted(topic: string): void;
   clear(): void;
-  /** Ends its timers. */
+  /** Cancels the expiry timers. */
   close(): void;
 };
 
@@ -51,7 +51,7 @@ type Snapshot = {
 const hourMs = 3_600_000;
 const longestMs = 7 * 24 * hourMs;
 
-/** Reads back what the journal holds. */
+/** Starts with the snapshots stored in the journal. */
 export function createSnapshots(time: Time, journal: Journal, policies: Policies): Snapshots {
   const kind = 'pubsub/snapshots';
   const snapshots = new Map<string, Snapshot>();

@@ -14,7 +14,7 @@ import { streamsEnded } from './streaming.ts';
 import { createSubscription, noSubscription, type Subscription } from './subscription.ts';
 import { createTopics, type Topics } from './topics.ts';
 
-/** All that the service holds. */
+/** The complete state of the Pub/Sub service. */
 export type PubsubState = {
   readonly topics: Topics;
   readonly subscriptions: ReadonlyMap<string, Subscription>;
@@ -23,11 +23,11 @@ export type PubsubState = {
   readonly policies: Policies;
   readonly history: History;
   readonly headStart: HeadStart;
-  /** A use, which keeps the subscription from expiring. @throws NOT_FOUND */
+  /** Finds a subscription and records a use, which postpones its expiry. @throws NOT_FOUND */
   find(subscription: string): Subscription;
   subscribe(settings: SubscriptionSettings): void;
   unsubscribe(subscription: string): void;
-  /** As on a fresh start, but that no id comes again. */
+  /** Deletes all resources and messages. Ids are not reused afterwards. */
   reset(): void;
   close(): void;
 };
@@ -39,7 +39,7 @@ export type StateParts = CallParts & {
   readonly pushLimits?: PushLimits | undefined;
 };
 
-/** Reads back what the journal holds. */
+/** Starts with the state stored in the journal. */
 export function createState(parts: StateParts): PubsubState {
   const { time, journal } = parts;
   const kind = 'pubsub/subscriptions';
@@ -122,7 +122,7 @@ export function createState(parts: StateParts): PubsubState {
   };
 }
 
-/** Whatever can have a policy, by its name. @throws NOT_FOUND */
+/** Finds any resource that can have an IAM policy. @throws NOT_FOUND */
 export function findResource(
   { topics, snapshots, schemas, find }: PubsubState,
   name: string,
@@ -133,7 +133,7 @@ export function findResource(
   return kind === 'schemas' ? schemas.get(name) : topics.get(name);
 }
 
-/** @throws NOT_FOUND, for inspection, which is no use of the subscription */
+/** Finds a subscription for inspection, without postponing its expiry. @throws NOT_FOUND */
 export function inspected({ subscriptions }: PubsubState, name: string): Subscription {
   const found = subscriptions.get(name);
   if (!found) throw notFound(`subscription ${name} does not exist`);

@@ -31,8 +31,8 @@ export type StreamParts = CallParts & { readonly find: (subscription: string) =>
 const rpc = 'Subscriber.StreamingPull';
 
 /**
- * One StreamingPull. It never ends with OK by itself: that would close the Node client's subscriber
- * for good.
+ * Serves one StreamingPull. The server never ends the stream with OK on its own, because that would
+ * permanently close the Node client's subscriber.
  */
 export function openStream(call: PullStream, parts: StreamParts): void {
   let opened: OpenStream | undefined;
@@ -55,8 +55,8 @@ export function openStream(call: PullStream, parts: StreamParts): void {
     call.resume();
   };
   call.on('data', (request: StreamingPullRequest) => {
-    // What is still on its way when the stream ends must not open another, whose messages nobody
-    // would read.
+    // Ignore requests that arrive after the stream ended. They would open a new stream whose
+    // messages nobody reads.
     if (over) return;
     try {
       if (opened) opened.proceed(request);
@@ -88,7 +88,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
   let outstanding = { messages: 0, bytes: 0 };
   const site = { rpc, resource: first.subscription };
   const answers = createHeldAnswers(source.headStart, (next) => call.cancelled || call.write(next));
-  // Such a client gives up a stream that stays silent after its keep-alive.
+  // From protocol version 1, a client abandons a stream that does not answer its keep-alives.
   const answersKeepAlive = Number(first.protocolVersion) >= 1;
   let isOver = false;
   let detach = () => {};
@@ -158,17 +158,20 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
       answers.flush();
       detach();
       calls.delete(openCall);
-      // It was in use until now.
+      // The subscription's idle period starts when the stream closes.
       source.touch();
     },
   };
 }
 
-/** Some clients repeat the stream's deadline in it. */
+/**
+ * A keep-alive is a request without acks or deadline changes. Some clients repeat the stream's ack
+ * deadline in it.
+ */
 const isKeepAlive = ({ ackIds, modifyDeadlineAckIds }: StreamingPullRequest) =>
   ackIds.length === 0 && modifyDeadlineAckIds.length === 0;
 
-/** A later request; zero means "not set" in each field. */
+/** Validates a request after a stream's first. In each numeric field, zero means "not set". */
 function validateFollowUpRequest(request: StreamingPullRequest): void {
   if (request.subscription !== '')
     throw invalidArgument(`subscription "${request.subscription}" is set again on an open stream`);
@@ -184,7 +187,10 @@ function validateFollowUpRequest(request: StreamingPullRequest): void {
   checkDeadline(request.streamAckDeadlineSeconds);
 }
 
-/** What a stream of exactly-once delivery says to acks and to deadlines: which ids counted. */
+/**
+ * Applies a request's acks and deadline changes. Returns the confirmations, with valid and invalid
+ * ids, that an exactly-once stream sends.
+ */
 function applyAcks(
   backlog: Backlog,
   { ackIds, modifyDeadlineAckIds, modifyDeadlineSeconds }: StreamingPullRequest,
@@ -221,11 +227,11 @@ function checkDeadline(seconds: number): void {
     throw invalidArgument(`stream_ack_deadline_seconds is ${seconds}; it must be from 10 to 600`);
 }
 
-/** Zero and less mean no limit. */
+/** Parses a flow control limit. Zero or less means unlimited. */
 const limit = (text: string): number =>
   Number(text) > 0 ? Number(text) : Number.POSITIVE_INFINITY;
 
-/** What the service says when it moves a stream, as it does now and then. */
+/** The error with which the service occasionally closes a stream, so that the client reconnects. */
 export const streamsEnded = new RpcError(
   status.UNAVAILABLE,
   'the server closes; open the stream again',

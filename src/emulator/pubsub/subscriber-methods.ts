@@ -20,13 +20,15 @@ import type { Subscription } from './subscription.ts';
 type Named = { readonly subscription: string };
 type AckIds = Named & { readonly ackIds: readonly string[] };
 
-/** A pull without a message is answered in time for the client's own deadline. */
+/**
+ * How long a Pull waits for messages. The empty response must come before the client's deadline.
+ */
 const pullWaitMs = 10_000;
 const ackRequestBytes = 524_288;
 
 /**
- * The methods of google.pubsub.v1.Subscriber but for StreamingPull and those about snapshots, named
- * as on the wire.
+ * The handlers of google.pubsub.v1.Subscriber, keyed by RPC name, except StreamingPull and the
+ * snapshot and seek methods.
  */
 export function subscriberMethods(
   { topics, subscriptions, find, subscribe, unsubscribe }: PubsubState,
@@ -137,6 +139,6 @@ function checkAckIds({ settings }: Subscription, ackIds: readonly string[]): voi
   const bytes = ackIds.reduce((sum, ackId) => sum + Buffer.byteLength(ackId), 0);
   if (bytes > ackRequestBytes)
     throw invalidArgument(`ack_ids takes ${bytes} bytes; at most ${ackRequestBytes} are allowed`);
-  // Under exactly-once delivery the answer names it among the stale ones.
+  // Under exactly-once delivery, a malformed id is reported among the stale ids instead.
   if (!settings().enableExactlyOnceDelivery) checkMade('ack_ids', ackIds);
 }

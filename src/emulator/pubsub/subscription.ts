@@ -18,7 +18,7 @@ import type { PushLimits } from './push-limits.ts';
 import type { Serials } from './serials.ts';
 import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
 
-/** Where a stream or a pull takes its messages. */
+/** The part of a subscription that a StreamingPull or a Pull uses. */
 export type Source = {
   readonly backlog: Backlog;
   readonly settings: () => SubscriptionSettings;
@@ -26,25 +26,25 @@ export type Source = {
   readonly keyBatch: number;
   readonly headStart: HeadStart;
   readonly calls: OpenCalls;
-  /** Somebody uses it, so that it does not expire. */
+  /** Records a use, which postpones the subscription's expiry. */
   touch(): void;
 };
 
 export type Subscription = Source & {
-  /** Takes a message of its topic which its filter lets through. */
+  /** Adds a message to the backlog if it is from the subscription's topic and passes the filter. */
   offer(topic: string, message: PubsubMessage): void;
   change(settings: SubscriptionSettings): void;
   /**
-   * As `docs/internals/facts.md` A.5 has it: of what is retained here and of `more`, what passes
-   * its filter and `isWanted` is to be delivered.
+   * Seeks (`docs/internals/facts.md` A.5). Among the retained messages and `more`, those that pass
+   * the subscription's filter and `isWanted` become unacked.
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
-  /** @throws FAILED_PRECONDITION where the subscription is detached */
+  /** @throws FAILED_PRECONDITION if the subscription is detached */
   checkAttached(): void;
-  /** @throws FAILED_PRECONDITION where messages are pushed or the subscription is detached */
+  /** @throws FAILED_PRECONDITION for a push subscription or a detached subscription */
   checkPull(): void;
   endCalls(error: RpcError): void;
-  /** Ends everything but the messages. */
+  /** Stops pushes and timers, and ends open calls with the error. The messages are kept. */
   close(error: RpcError): void;
 };
 
@@ -64,7 +64,7 @@ export type SubscriptionParts = {
   readonly expired: (subscription: string) => void;
 };
 
-/** Reads its messages back from the journal. */
+/** Starts with the subscription's messages stored in the journal. */
 export function createSubscription(
   initial: SubscriptionSettings,
   parts: SubscriptionParts,

@@ -15,7 +15,10 @@ export type SchemaSettings = {
 /** The schema name that a topic reports after its schema is deleted. */
 export const deletedSchema = '_deleted-schema_';
 
-/** A bound that is unchanged from `before` isUnchanged valid even if its revision was deleted. */
+/**
+ * Validates a topic's schema settings. A revision bound that is unchanged from `before` stays valid
+ * even if that revision was deleted.
+ */
 export function checkSchemaSettings(
   schemas: Schemas,
   requested: SchemaSettings,

@@ -3,7 +3,7 @@ import { checkedIngestion, type IngestionSettings } from './ingestion.ts';
 import { checkRetention, type Duration } from './settings.ts';
 import type { SchemaSettings } from './topic-schema.ts';
 
-/** A topic as it stands on the wire, as far as the emulator keeps it. */
+/** The topic fields that the emulator uses, in their wire format. */
 export type TopicSettings = {
   readonly name: string;
   readonly labels: Readonly<Record<string, string>>;
@@ -13,7 +13,7 @@ export type TopicSettings = {
   readonly ingestionDataSourceSettings?: IngestionSettings | null;
 } & Readonly<Record<string, unknown>>;
 
-/** Checks what was asked for, but for the schema, and fills in what the service sets. */
+/** Validates topic settings, except the schema, and fills in the fields that the service sets. */
 export function normalizedTopic(asked: TopicSettings): TopicSettings {
   checkKey(asked.kmsKeyName);
   if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0)
@@ -28,7 +28,8 @@ export function normalizedTopic(asked: TopicSettings): TopicSettings {
 }
 
 /**
- * The key is only kept, as the storage policy is: the emulator encrypts nothing and has no regions.
+ * Validates a KMS key name. Like the storage policy, the key is only stored: the emulator encrypts
+ * nothing and has no regions.
  */
 function checkKey(name: string): void {
   if (name && !/^projects\/[^/]+\/locations\/[^/]+\/keyRings\/[^/]+\/cryptoKeys\/[^/]+$/.test(name))
@@ -58,7 +59,7 @@ const noSchema: SchemaSettings = {
   lastRevisionId: '',
 };
 
-/** Changes the masked fields alone. */
+/** Changes only the fields in the update mask. */
 export function updatedTopic(
   current: TopicSettings,
   asked: TopicSettings,

@@ -22,11 +22,13 @@ export type Topics = {
   reset(): void;
   schemaDeleted(schema: string): void;
   /**
-   * Gives ids and a publish time and hands each message on. Nothing of a refused request is stored.
+   * Assigns ids and publish times, and passes the messages to subscriptions and snapshots. A
+   * rejected request stores nothing.
    */
   publish(name: string, messages: readonly MessageContent[]): readonly string[];
   /**
-   * A dead letter: it has more attributes than a publisher may give. False where its topic is gone.
+   * Publishes a dead letter without validation, because its added attributes may exceed the publish
+   * limits. Returns false if the topic does not exist.
    */
   forward(name: string, message: PubsubMessage): boolean;
   /** How long the topic itself keeps messages, acked or not. */
@@ -46,7 +48,7 @@ export type TopicsParts = {
 
 type Topic = { readonly settings: TopicSettings; readonly log: MessageLog };
 
-/** Reads back what the journal holds. */
+/** Starts with the topics stored in the journal. */
 export function createTopics({
   time,
   journal,

@@ -9,7 +9,7 @@ import {
 import { invalidArgument } from '../core/grpc.ts';
 import type { Route } from './routes.ts';
 
-/** Parameters that every API of Google's takes, and that are no part of a request. */
+/** Query parameters that all Google APIs accept, and that are not request fields. */
 const ofEveryApi =
   /^(\$.*|alt|prettyPrint|key|access_token|oauth_token|quotaUser|fields|callback)$/;
 
@@ -19,7 +19,7 @@ export type Given = {
   readonly named: readonly (readonly [string, string])[];
 };
 
-/** The request that body, query and path make together. @throws INVALID_ARGUMENT */
+/** Builds the request message from the body, query string and path. @throws INVALID_ARGUMENT */
 export function requestOf(type: Type, route: Route, given: Given): Fields {
   try {
     return combine(type, route, given);
@@ -40,7 +40,7 @@ function combine(type: Type, route: Route, { body, query, named }: Given): Field
     const value = valueIn(field, path, text);
     holder[field.name] = field.repeated ? [holder[field.name] ?? [], value].flat() : value;
   }
-  // The path says which resource is meant, whatever name the body has.
+  // A resource name in the path overrides a name in the body.
   for (const [path, name] of named) {
     const { holder, field } = placeOf(type, request, path);
     holder[field.name] = name;
@@ -48,7 +48,10 @@ function combine(type: Type, route: Route, { body, query, named }: Given): Field
   return request;
 }
 
-/** The message that holds a field such as `document.name`; it is made where it is missing. */
+/**
+ * Resolves a path such as `document.name` to the field and its parent message, creating missing
+ * parents.
+ */
 function placeOf(
   type: Type,
   holder: Fields,

@@ -2,12 +2,12 @@ import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Registry } from '../core/grpc.ts';
 import type { Identity } from '../core/oidc.ts';
 
-/** Whether a request is for the REST side of a service. */
+/** Whether a request's path belongs to a service's REST API. */
 export const isRest = ({ url = '' }: IncomingMessage): boolean => /^\/v[12](\/|\?|$)/.test(url);
 
 /**
- * REST for every method that `register` serves over gRPC. Most clients speak gRPC, so it is loaded
- * with the first request.
+ * Serves REST for every gRPC method that `register` adds. Most clients use gRPC, so the REST code
+ * is loaded on the first request.
  */
 export function createRest(
   register: (server: Registry) => void,

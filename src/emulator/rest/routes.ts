@@ -10,16 +10,16 @@ type HttpRule = Partial<Record<(typeof httpMethods)[number] | 'body', string>> &
 
 export type Route = {
   readonly httpMethod: string;
-  /** Matches a path without its verb; each group is one of `fields`. */
+  /** Matches a path without its custom verb. The capture groups correspond to `fields`. */
   readonly pattern: RegExp;
   readonly fields: readonly string[];
-  /** As `:publish`, or empty. */
+  /** The custom verb, such as `:publish`; empty if there is none. */
   readonly verb: string;
-  /** The field that the body stands for; `*` for the whole request. */
+  /** The request field that the HTTP body maps to; `*` for the whole request. */
   readonly body: string | undefined;
 };
 
-/** The paths of a method, by its annotation. */
+/** The REST routes of a method, from its `google.api.http` annotation. */
 export function routesOf({ name, parsedOptions }: Method): Route[] {
   const options: readonly Readonly<Record<string, HttpRule>>[] = parsedOptions ?? [];
   const rules = options
@@ -28,7 +28,7 @@ export function routesOf({ name, parsedOptions }: Method): Route[] {
   const routes = rules.flatMap((rule) =>
     httpMethods.flatMap((method) => (rule[method] ? routeOf(method, rule[method], rule.body) : [])),
   );
-  // Pub/Sub binds it to GET in its service configuration, which the protos do not hold.
+  // Pub/Sub also binds GetIamPolicy to GET, in a service configuration that the protos lack.
   return name === 'GetIamPolicy'
     ? routes.flatMap((route) => [route, { ...route, httpMethod: 'GET', body: undefined }])
     : routes;
@@ -37,8 +37,8 @@ export function routesOf({ name, parsedOptions }: Method): Route[] {
 const pair = '/[^/]+/[^/]+';
 
 /**
- * By their templates a document and a collection have the same path; Firestore tells them apart by
- * the number of segments.
+ * The regular expression for each wildcard of a path template. The templates of documents and
+ * collections overlap, so Firestore distinguishes them by the number of segments.
  */
 const wildcards: Readonly<Record<string, string>> = {
   'documents/*/**': `documents(?:${pair})+`,
@@ -64,11 +64,11 @@ function routeOf(method: string, template: string, body: string | undefined): Ro
 }
 
 /**
- * The route of a request, and the fields that its path gives.
- * @throws NOT_FOUND that names what the resource has instead
+ * Finds a request's route, and the field values in its path.
+ * @throws NOT_FOUND that lists the methods that the resource supports
  */
 export function findRoute<R extends Route>(routes: readonly R[], httpMethod: string, path: string) {
-  // Any other colon is part of a name.
+  // Only a known verb is split off. Any other colon is part of a resource name.
   const verb = routes.find((route) => route.verb !== '' && path.endsWith(route.verb))?.verb ?? '';
   const resource = path.slice(0, path.length - verb.length);
   const there = routes.filter(({ pattern }) => pattern.test(resource));

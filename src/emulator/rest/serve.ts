@@ -18,14 +18,14 @@ import { requestOf } from './request.ts';
 import { findRoute, type Route, routesOf } from './routes.ts';
 import { jsonOf } from './to-json.ts';
 
-/** A method as it is given to gRPC, with one answer or a stream of them. */
+/** A gRPC method handler, unary or server-streaming. */
 type Handler = (
   call: object,
   answer: (error: Partial<grpc.StatusObject> | null, response: object) => void,
 ) => void;
 type Served = Route & { readonly method: ProtoMethod; readonly handle: Handler };
 
-/** Either lets a token publish. */
+/** An access token needs one of these scopes to publish. */
 const scopes = [
   'https://www.googleapis.com/auth/cloud-platform',
   'https://www.googleapis.com/auth/pubsub',
@@ -34,7 +34,7 @@ const scopes = [
 /** A signed-in gcloud sends its user's token, also to an overridden endpoint. */
 const gcloudAdvice = 'With gcloud, set CLOUDSDK_AUTH_DISABLE_CREDENTIALS=true';
 
-/** Any other code is 500. */
+/** The HTTP status of each gRPC code. Other codes map to 500. */
 const httpStatus: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
@@ -52,8 +52,8 @@ const httpStatus: Readonly<Record<number, number>> = {
 };
 
 /**
- * Translates each request to the gRPC method whose path it has, so that both have the same checks,
- * faults and answers.
+ * Translates each REST request to the matching gRPC method, so that both protocols have the same
+ * validation, faults and responses.
  */
 export function serveRest(
   register: (server: Registry) => void,
@@ -71,7 +71,7 @@ export function serveRest(
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<unknown> => {
     const { url = '', headers } = request;
     const [path = ''] = url.split('?');
-    // Java's HTTP client cannot say PATCH.
+    // Java's HTTP client cannot send PATCH, so it uses this header.
     const override = request.method === 'POST' ? headers['x-http-method-override'] : undefined;
     const { route, named } = findRoute(routes, String(override ?? request.method), path);
     const {
@@ -97,8 +97,7 @@ export function serveRest(
       named,
       query: new URLSearchParams(url.slice(path.length)),
     });
-    // Through the wire format, so that a handler finds its request, and a client its answer,
-    // exactly as over gRPC.
+    // Encode and decode the request and the responses, so that they are exactly as over gRPC.
     const answers = await called(
       route.handle,
       requestDeserialize(Buffer.from(requestType.encode(asked).finish())),
@@ -133,15 +132,15 @@ export function serveRest(
   };
 }
 
-/** Google's Node clients send an empty text for an empty message. */
+/** Parses a JSON body. Google's Node clients send an empty string for an empty message. */
 function parseBody(bytes: Buffer): unknown {
   const text = new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   return text === '' || text === '""' ? undefined : parseExactly(text);
 }
 
 /**
- * Calls a handler with what it uses of a gRPC call. A client that hangs up cancels it: a pull that
- * waits must not take a message for nobody.
+ * Calls a handler with a minimal stand-in for a gRPC call. A client disconnect cancels the call, so
+ * that a waiting pull does not lease a message that nobody receives.
  */
 function called(
   handle: Handler,
@@ -171,11 +170,12 @@ function called(
 }
 
 /**
- * Nobody has to say who calls, as in Google's emulator; who does must have a token that production
- * would take. A wrong one in a task would else show itself in production alone, at the task's time.
+ * Credentials are optional, as in Google's emulator, but a token that is sent must be of a kind
+ * that production accepts. Otherwise a task with a wrong token would fail only in production, when
+ * the task is due.
  */
 function checkAccess(authorization: string | undefined, identity: Identity): void {
-  // Firebase's tools say `owner` to every emulator.
+  // Firebase's tools send the token `owner` to every emulator.
   if (authorization === undefined || authorization === 'Bearer owner') return;
   const access = identity.accessOf(/^Bearer (.+)$/i.exec(authorization)?.[1] ?? '');
   if (!access)
@@ -191,8 +191,8 @@ function checkAccess(authorization: string | undefined, identity: Identity): voi
 }
 
 /**
- * None is taken, which is what a task sets by itself, and any other is not, as Google's emulator
- * has it (`docs/internals/facts.md` A.11).
+ * Accepts JSON or no Content-Type, which is a task's default. Like Google's emulator, rejects any
+ * other type (`docs/internals/facts.md` A.11).
  */
 function checkType(contentType: string | undefined): void {
   if (contentType !== undefined && !/^application\/json *(;|$)/i.test(contentType))

@@ -2,8 +2,8 @@ import protobuf, { type Field, type Type } from 'protobufjs';
 import type { Fields } from '../../shared/core/schemas/proto-json.ts';
 
 /**
- * A decoded message in the JSON mapping of protobuf: fields that have their default are left out,
- * unless being set says something.
+ * Converts a decoded message to protobuf's JSON mapping. Fields with default values are omitted,
+ * unless the field tracks presence.
  */
 export function jsonOf(type: Type, decoded: object): unknown {
   const message = decoded as Fields;
@@ -37,7 +37,7 @@ export function jsonOf(type: Type, decoded: object): unknown {
   }
 }
 
-/** With 0, 3, 6 or 9 digits. */
+/** Formats nanoseconds as a decimal fraction with 0, 3, 6 or 9 digits. */
 const fractionOf = (nanos: number): string =>
   nanos === 0
     ? ''

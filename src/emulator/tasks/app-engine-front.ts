@@ -2,12 +2,12 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 
 export type AppEngineFront = { readonly url: string; close(): Promise<void> };
 
-/** What only App Engine itself may tell an app, and what belongs to one connection. */
+/** Headers that are not forwarded: those that only App Engine may set, and hop-by-hop headers. */
 const notFromOutside = /^(x-appengine-.*|x-google-.*|connection|keep-alive|upgrade)$/i;
 
 /**
- * The public side of an App Engine app, on loopback: passes requests on without the headers that
- * outsiders may not set.
+ * Emulates the public front end of an App Engine app on loopback: a proxy that strips the headers
+ * that outside callers may not set.
  */
 export async function createAppEngineFront({
   target,
@@ -57,7 +57,7 @@ function forward(incoming: IncomingMessage, answer: ServerResponse, target: stri
   incoming.pipe(outgoing);
 }
 
-/** Raw headers, so that names keep their case and repeated ones stay apart. */
+/** Filters raw headers, which preserves the case of names and keeps repeated headers separate. */
 function kept(rawHeaders: readonly string[]): string[] {
   const pairs = rawHeaders.flatMap((name, index) =>
     index % 2 === 0 ? [[name, rawHeaders[index + 1] ?? '']] : [],

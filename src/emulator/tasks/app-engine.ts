@@ -4,16 +4,19 @@ export type AppEngine = ReturnType<typeof createAppEngine>;
 
 /** Which App Engine tasks a process takes. */
 export type AppEngineScope = {
-  /** The full names of its queues; by default all queues. */
+  /** The full names of the queues that the process serves; by default all queues. */
   readonly queues?: readonly string[];
   /**
-   * The App Engine service that it stands for, empty for the default service; by default every
+   * The App Engine service that the process serves, empty for the default service; by default every
    * service.
    */
   readonly service?: string;
-  /** It gets only tasks of its service: retries, and tasks that no other process takes. */
+  /**
+   * A standby process gets only tasks of its own service: retries, and tasks that no other process
+   * takes.
+   */
   readonly standby?: boolean;
-  /** Identifies its database. Without this name, it shares no retries with other processes. */
+  /** Identifies the process's database. Only processes with the same value share retries. */
   readonly database?: string | undefined;
 };
 

@@ -19,8 +19,8 @@ export type DispatchRequest = {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Buffer | undefined;
   /**
-   * Whom the Authorization header is to speak for, and either to whom, by an OIDC token, or for
-   * what, by an access token.
+   * The token to put in the Authorization header: an OIDC token (account and audience) or an access
+   * token (account and scope).
    */
   readonly tokenFor?: TokenClaims | Access | undefined;
   readonly followsRedirects: boolean;
@@ -114,8 +114,8 @@ function taskHeaders(prefix: string, task: Task, queue: QueueName): Record<strin
 }
 
 /**
- * Where a redirect leads, as browsers go: 303 with GET, and so 301 and 302 of a POST; a token stays
- * with its origin.
+ * The request that follows a redirect, if any. As in browsers, a 303, or a 301 or 302 after a POST,
+ * switches to GET. The Authorization header is dropped if the origin changes.
  */
 export function redirected(
   request: DispatchRequest,
@@ -154,7 +154,7 @@ const codes: Readonly<Record<number, Code>> = {
   504: status.DEADLINE_EXCEEDED,
 };
 
-/** Only 200 to 299 is a success. */
+/** Maps a dispatch result to a gRPC status. Only HTTP 200 to 299 is a success. */
 export function statusOf(outcome: DispatchResult): { code: Code; message: string } {
   if (outcome.kind === 'silent') return { code: status.DEADLINE_EXCEEDED, message: outcome.reason };
   if (outcome.kind === 'unreached') return { code: status.UNAVAILABLE, message: outcome.reason };
@@ -166,8 +166,8 @@ export function statusOf(outcome: DispatchResult): { code: Code; message: string
 }
 
 /**
- * An HTTP target may ask to be left alone for a while; the same answers of an App Engine app are
- * failures like others.
+ * Detects a 429 or 503 from an HTTP target, which asks for a longer back-off. From an App Engine
+ * target, these statuses are ordinary failures.
  */
 export function overloadOf(
   target: Target,
@@ -180,7 +180,7 @@ export function overloadOf(
     : undefined;
 }
 
-/** In seconds or as a date; 0 for what is neither. */
+/** Parses a Retry-After header, in seconds or as a date; 0 if it is missing or invalid. */
 function retryAfterMs(retryAfter: string | undefined, nowMs: number): number {
   if (retryAfter === undefined) return 0;
   if (/^\d+$/.test(retryAfter)) return Number(retryAfter) * 1000;

@@ -38,7 +38,7 @@ export type Inspection = {
   dispatching(): number;
 };
 
-/** Fewer are found without sorting all. */
+/** Below this page size, insertion into a bounded list replaces a full sort. */
 const longPart = 1_000;
 
 export function inspect(queues: Queues): Inspection {

@@ -3,14 +3,14 @@ import { invalidArgument } from '../core/grpc.ts';
 /** google.protobuf.Timestamp and Duration on the wire. */
 export type Seconds = { readonly seconds: string; readonly nanos: number };
 
-/** From ms that may have a fraction; the wire has microseconds. */
+/** Converts ms, which may be fractional, to the wire format with microsecond precision. */
 export function toSeconds(ms: number): Seconds {
   const micros = Math.round(ms * 1000);
   const seconds = Math.floor(micros / 1_000_000);
   return { seconds: String(seconds), nanos: (micros - seconds * 1_000_000) * 1000 };
 }
 
-/** In ms, with the microseconds as a fraction and what is finer cut off. */
+/** Converts to fractional ms, truncated to microseconds. */
 export function toMs(field: string, { seconds, nanos }: Seconds): number {
   if (
     nanos < -999_999_999 ||

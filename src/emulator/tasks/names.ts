@@ -45,8 +45,8 @@ export function parseTask(name: string): TaskName {
 const longestQuote = 200;
 
 /**
- * What a client sent, for a message: an answer that is too long to be read would itself be an
- * error, and another one.
+ * Quotes and truncates client input for an error message. An oversized message would make the
+ * client fail with a different error.
  */
 export function quoted(value: string): string {
   return JSON.stringify(value.length > longestQuote ? `${value.slice(0, longestQuote)}…` : value);

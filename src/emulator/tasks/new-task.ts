@@ -63,7 +63,7 @@ export function createTask(
   const name = `${queue.name}/tasks/${id}`;
   return {
     name,
-    // The end of the name, and not of the request's: one text for both.
+    // A slice of the name shares its memory, whereas `id` would keep a second string alive.
     id: name.slice(-id.length),
     target: checkTarget(request, queue, queueRouting),
     createdAtMs: nowMs,
@@ -143,7 +143,7 @@ function checkTarget(
   };
 }
 
-/** Connection headers belong to the connection; the service makes its own. */
+/** Hop-by-hop headers, which are dropped from a task because the service sets its own. */
 const connectionHeader =
   /^(connection|keep-alive|transfer-encoding|te|trailer|upgrade|expect|proxy-.*)$/;
 
@@ -196,7 +196,8 @@ function checkHeader(name: string, value: string): void {
 }
 
 /**
- * The host that App Engine would route to; the emulator knows one app and sends every task there.
+ * Adds the host that App Engine would route to. The emulator only reports this host, and does not
+ * dispatch to it.
  */
 function routed(routing: Routing | null, project: string): Routing {
   const { service = '', version = '', instance = '' } = routing ?? {};
@@ -207,12 +208,13 @@ function routed(routing: Routing | null, project: string): Routing {
 }
 
 const mostShared = 1_000;
-/** What is longer is hardly ever the same, and would be kept for nobody. */
+/** Longer values are not interned, because they rarely repeat. */
 const longestShared = 1_000;
 const sharedValues = new Map<string, unknown>();
 
 /**
- * Tasks of one client have the same headers, path and routing: each is kept once for all of them.
+ * Interns a value. A client's tasks usually have the same headers, path and routing, so they can
+ * share one copy.
  */
 function shared<Value>(value: Value): Value {
   const text = JSON.stringify(value);

@@ -4,8 +4,8 @@ import { quoted } from './names.ts';
 export type PageRequest = { readonly pageSize: number; readonly pageToken: string };
 
 /**
- * One page in order of name; the token is the last name of the page before, so that what comes and
- * goes in between does no harm.
+ * Returns one page in name order. The page token is the previous page's last name, so paging stays
+ * correct when items are added or deleted.
  */
 export function pageOf<Item extends { readonly name: string }>(
   items: Iterable<Item>,

@@ -8,7 +8,7 @@ type Named = { readonly name: string };
 
 const largestPage = 9800;
 
-/** The methods of CloudTasks that are about queues, named as on the wire. */
+/** The queue handlers of CloudTasks, keyed by RPC name. */
 export function createQueueMethods(queues: Queues) {
   const changed = (name: string, change: 'purge' | 'pause' | 'resume') => {
     const queue = queues.find(name);

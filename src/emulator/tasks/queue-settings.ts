@@ -23,7 +23,7 @@ type RetryConfig = {
   readonly maxDoublings: number;
 };
 
-/** The part of google.cloud.tasks.v2.Queue that a client sets, as it comes. */
+/** The fields of google.cloud.tasks.v2.Queue that a client sets, in their wire format. */
 export type QueueRequest = {
   readonly name: string;
   readonly appEngineRoutingOverride: Routing | null;
@@ -32,7 +32,7 @@ export type QueueRequest = {
   readonly stackdriverLoggingConfig: { readonly samplingRatio: number } | null;
 };
 
-/** The same with every default filled in and every range checked. */
+/** A queue's validated settings, with all defaults filled in. */
 export type QueueSettings = {
   readonly appEngineRoutingOverride: Routing | null;
   readonly rateLimits: RateLimits;
@@ -54,7 +54,8 @@ const maskable: Readonly<Record<string, readonly string[]>> = {
 };
 
 /**
- * Fills in what is not set; proto3 cannot tell an unset number from 0, so 0 takes the default too.
+ * Fills in defaults and validates. Proto3 cannot distinguish an unset number from 0, so 0 also gets
+ * the default.
  */
 export function resolveSettings(request: QueueRequest): QueueSettings {
   const { rateLimits, retryConfig, stackdriverLoggingConfig } = request;
@@ -63,8 +64,8 @@ export function resolveSettings(request: QueueRequest): QueueSettings {
     appEngineRoutingOverride: request.appEngineRoutingOverride,
     rateLimits: {
       maxDispatchesPerSecond: perSecond,
-      // The service picks the burst and documents only 100 for 500 per second; in proportion, a
-      // slow queue has none.
+      // The service picks the burst size, and documents only 100 at 500 per second. Other rates are
+      // scaled in proportion, so a slow queue has no burst.
       maxBurstSize: Math.max(Math.ceil(perSecond / 5), 1),
       maxConcurrentDispatches: rateLimits?.maxConcurrentDispatches || 1000,
     },
@@ -81,10 +82,7 @@ export function resolveSettings(request: QueueRequest): QueueSettings {
   return settings;
 }
 
-/**
- * Takes the masked fields from the request, all others from the queue as it is; an empty mask takes
- * everything.
- */
+/** Applies an update mask to a queue's settings. An empty mask replaces all settings. */
 export function maskSettings(
   current: QueueSettings,
   request: QueueRequest,

@@ -14,7 +14,7 @@ import { type Bucket, refill, takeToken } from './token-bucket.ts';
 import type { Tombstones } from './tombstones.ts';
 import { createWaiting } from './waiting.ts';
 
-/** What a queue is besides its tasks. */
+/** A queue's persisted state, apart from its tasks. */
 export type QueueState = { settings: QueueSettings; paused: boolean; purgedAtMs?: number };
 
 export type QueueParts = {
@@ -31,7 +31,7 @@ export type Queue = ReturnType<typeof createQueue>;
 export const queueKind = 'tasks queues';
 export const taskKind = 'tasks tasks';
 
-/** One queue: its tasks, each waiting for its instant, due, or being dispatched. */
+/** One queue and its tasks. Each task is scheduled for later, due, or being dispatched. */
 export function createQueue(queueName: QueueName, state: QueueState, parts: QueueParts) {
   const { time, faults, journal, appEngine, sender, goneTasks } = parts;
   const { name } = queueName;
@@ -39,7 +39,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
   const due = new Set<Task>();
   let bucket: Bucket = { tokens: state.settings.rateLimits.maxBurstSize, filledAtMs: time.nowMs() };
   let dispatching = 0;
-  /** Second requests of the fault `double-dispatch`. */
+  /** The number of duplicate requests in progress from the `double-dispatch` fault. */
   let copies = 0;
   let stopped = false;
   let cancelWake = () => {};
@@ -138,7 +138,10 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     journal.delete(taskKind, task.name);
     goneTasks.add(task.name, time.nowMs());
   };
-  /** The live task; a name that is gone answers FAILED_PRECONDITION where `gone` is not given. */
+  /**
+   * Finds a task. For a recently finished or deleted task, throws the error that `gone` builds (by
+   * default FAILED_PRECONDITION); for an unknown task, NOT_FOUND.
+   */
   const find = (id: string, gone = failedPrecondition): Task => {
     const task = tasks.get(id);
     if (task) return task;
@@ -160,7 +163,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
     dispatching: () => dispatching,
     flow: () => ({ requests: dispatching + copies, throttled: due.size }),
     find,
-    /** Refuses a name that is taken or was taken of late. */
+    /** Throws if a task with this name exists or existed recently. */
     checkFree(id: string): void {
       if (tasks.has(id))
         throw alreadyExists(`Requested entity already exists: ${name}/tasks/${id}`);
@@ -175,8 +178,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       schedule(task, task.dueAtMs);
     },
     /**
-     * Takes over what the process before had; a task that it was dispatching is due again, since
-     * nobody knows what came of that.
+     * Restores a task from the journal. A task that was being dispatched at shutdown is due again,
+     * because the outcome of that attempt is unknown.
      */
     restore(task: Task): void {
       tasks.set(task.id, task);
@@ -184,7 +187,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       waiting.add(task, wasUnderWay ? Math.min(task.dueAtMs, time.nowMs()) : task.dueAtMs);
     },
     remove,
-    /** Dispatches now, whatever the schedule, the pause and the limits say. */
+    /** Dispatches a task now, ignoring its schedule, a pause and the rate limits. */
     run(task: Task): void {
       unschedule(task);
       dispatch(task, time.nowMs());
@@ -203,7 +206,10 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       note();
       pump();
     },
-    /** An App Engine app takes tasks from now on: those that found none are due again. */
+    /**
+     * Call it when an App Engine app registers. App Engine tasks that last failed as UNAVAILABLE
+     * are retried at once.
+     */
     appEngineCame(): void {
       for (const task of tasks.values())
         if (
@@ -212,7 +218,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
         )
           schedule(task, time.nowMs());
     },
-    /** Drops every task; what is being dispatched goes on and counts for nothing. */
+    /** Deletes every task. Dispatches in progress continue, but their results are ignored. */
     purge(): void {
       state.purgedAtMs = time.nowMs();
       note();
@@ -220,7 +226,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       for (const task of [...tasks.values()]) remove(task);
     },
     /**
-     * Leaves everything as it stands, for good: what comes of a dispatch under way is not recorded.
+     * Stops the queue permanently without deleting its tasks. Results of dispatches in progress are
+     * not recorded.
      */
     stop(): void {
       stopped = true;
@@ -228,7 +235,7 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       waiting.stop();
       due.clear();
     },
-    /** google.cloud.tasks.v2.Queue */
+    /** The queue as a google.cloud.tasks.v2.Queue message. */
     message: () => ({
       name,
       ...state.settings,

@@ -18,7 +18,7 @@ export type Queues = ReturnType<typeof createQueues>;
 /** The name of a deleted queue stays taken this long. */
 const queueTombstoneMs = 7 * 86_400_000;
 
-/** All queues, as the journal had them, and the names of queues and tasks that are gone. */
+/** All queues, restored from the journal, and the tombstones of deleted queues and tasks. */
 export function createQueues({
   tombstoneMs,
   ...parts
@@ -48,7 +48,10 @@ export function createQueues({
     get,
     find,
     policies,
-    /** Tells a queue deleted of late from one that never was, which only CreateTask does. */
+    /**
+     * Like `find`, but throws FAILED_PRECONDITION for a recently deleted queue. Only CreateTask
+     * makes this distinction.
+     */
     findForTask(name: string): Queue {
       if (goneQueues.has(name, time.nowMs()))
         throw failedPrecondition(`The queue no longer exists: ${name}`);
@@ -72,7 +75,7 @@ export function createQueues({
       policies.drop(name);
       goneQueues.add(name, time.nowMs());
     },
-    /** No queue, no task, no name that is taken. */
+    /** Deletes all queues, tasks and tombstones. */
     reset(): void {
       for (const queue of queues.values()) {
         queue.stop();

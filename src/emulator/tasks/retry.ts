@@ -1,14 +1,14 @@
 export type RetryPolicy = {
-  /** First try included; -1 for no limit. */
+  /** Includes the first attempt; -1 for no limit. */
   readonly maxAttempts: number;
-  /** From the first attempt on; 0 for no limit. */
+  /** Measured from the first attempt; 0 for no limit. */
   readonly maxRetryMs: number;
   readonly minBackoffMs: number;
   readonly maxBackoffMs: number;
   readonly maxDoublings: number;
 };
 
-/** What a target asks for that has too much to do; 0 where it names no time. */
+/** An overloaded target's request to back off. `retryAfterMs` is 0 without a Retry-After header. */
 export type Overload = { readonly retryAfterMs: number };
 
 export type FailedTask = {
@@ -22,12 +22,15 @@ export type FailedTask = {
 /** Cloud Tasks keeps no task longer than this. */
 const taskLifeMs = 31 * 86_400_000;
 
-/** Beyond these any wait has met its cap, and none of 0 has become infinite. */
+/**
+ * Caps the exponent. Any positive back-off has reached its maximum by then, and a back-off of 0 is
+ * not multiplied by Infinity.
+ */
 const mostDoublings = 1_000;
 
 /**
- * The wait before a retry, counted from 1: it doubles `maxDoublings` times, then grows by its last
- * step, up to the cap.
+ * The delay before a retry (the first is 1). It doubles `maxDoublings` times, and then grows
+ * linearly up to `maxBackoffMs`.
  */
 export function backoffMs(
   retry: number,
@@ -39,8 +42,8 @@ export function backoffMs(
 }
 
 /**
- * What becomes of a task after a failed attempt. It is given up only when the attempts and the
- * retry time are both used up.
+ * Decides whether to retry a task after a failed attempt. Retries end when both the attempts and
+ * the retry duration are used up, or at the task's maximum age.
  */
 export function decideRetry(
   task: FailedTask,
@@ -56,8 +59,9 @@ export function decideRetry(
 }
 
 /**
- * The service waits "higher" after an overload and documents no curve: here one step further, or
- * what was asked for, up to the cap.
+ * The delay before the next attempt. After an overload, the service uses a "higher" back-off, and
+ * documents no curve. The emulator uses the next back-off step or Retry-After, whichever is longer,
+ * up to `maxBackoffMs`.
  */
 function waitAfter({ attempts, overload }: FailedTask, policy: RetryPolicy): number {
   if (!overload) return backoffMs(attempts, policy);

@@ -9,7 +9,7 @@ export type Sender = {
   send(request: DispatchRequest, deadlineMs: number): Promise<DispatchResult>;
   /** How many attempts were sent. */
   attempts(): number;
-  /** Breaks off what is under way. */
+  /** Aborts the attempts in progress. */
   abort(): void;
   close(): void;
 };
@@ -17,18 +17,21 @@ export type Sender = {
 type Attempt = { current?: http.ClientRequest; over?: DispatchResult };
 
 /**
- * Idle connections are given up before a server does it: a request that meets a closed one would
- * count as an attempt.
+ * Idle connections are closed before a server would close them, because a request on a closed
+ * connection would count as a failed attempt.
  */
 const idleMs = 1_000;
 const mostRedirects = 10;
 
-/** Not by `fetch`, which takes three times as long and hides an answer below 200. */
+/** Uses `node:http`, because `fetch` takes three times as long and hides 1xx responses. */
 export function createSender({ time, identity }: { time: Time; identity: Identity }): Sender {
   const settings = { keepAlive: true, timeout: idleMs };
   const plain = { request: http.request, agent: new http.Agent(settings) };
   const secure = { request: https.request, agent: new https.Agent(settings) };
-  /** An array, since V8 keeps the deleted members of a long-lived Set until a major collection. */
+  /**
+   * The attempts in progress. V8 would keep the deleted members of a long-lived Set until a major
+   * collection, so this is an array.
+   */
   const underWay: Attempt[] = [];
   let attempts = 0;
 
@@ -98,7 +101,10 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
   };
 }
 
-/** An app may end the connection after an answer below 200: then that is the whole answer. */
+/**
+ * Waits for the response. If the app closes the connection after a 1xx status, that status is the
+ * response.
+ */
 function answerTo(outgoing: http.ClientRequest): Promise<DispatchResult> {
   return new Promise((resolve) => {
     let informed: number | undefined;

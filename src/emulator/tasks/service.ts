@@ -53,7 +53,7 @@ export type TasksOptions = CallParts & {
 
 const longestRpcMs = 30_000;
 
-/** google.cloud.tasks.v2.CloudTasks: queues, tasks, and the HTTP requests that tasks are. */
+/** Emulates google.cloud.tasks.v2.CloudTasks: queues, tasks and their HTTP dispatch. */
 export function createTasksEmulator({
   tombstoneMs = 3_600_000,
   identity,
@@ -103,10 +103,13 @@ export function createTasksEmulator({
   };
 }
 
-/** A call's deadline is on the machine's clock, whatever time the emulator keeps. */
+/** RPC deadlines use the system clock, even under manual time. */
 const machine = realTime();
 
-/** The service refuses what a lax emulator would let pass until production. */
+/**
+ * Rejects an RPC deadline that is too far ahead, as the service does, so that the mistake shows
+ * before production.
+ */
 function checkRpcDeadline(deadline: Date | number): void {
   const leftMs = Number(deadline) - machine.nowMs();
   if (Number.isFinite(leftMs) && leftMs > longestRpcMs) {

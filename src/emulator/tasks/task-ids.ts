@@ -4,8 +4,8 @@ const kind = 'tasks serial';
 const key = 'last';
 
 /**
- * Large numbers as the service makes them: neighbours lie far apart, and none comes twice in 2^64,
- * in the next process neither.
+ * Generates task ids that look like the service's: large numbers, with consecutive ids far apart.
+ * No id repeats within 2^64 tasks, even after a restart with a data folder.
  */
 export function createTaskIds(journal: Journal) {
   let serial = new Map(journal.load<bigint>(kind)).get(key) ?? 0n;

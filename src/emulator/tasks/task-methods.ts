@@ -11,7 +11,7 @@ type Viewed = { readonly responseView: View };
 
 const largestPage = 1000;
 
-/** The methods of CloudTasks that are about tasks, named as on the wire. */
+/** The task handlers of CloudTasks, keyed by RPC name. */
 export function createTaskMethods(queues: Queues, newId: () => string, time: Time) {
   return {
     CreateTask({

@@ -16,7 +16,10 @@ type Payload<Body> = {
   readonly headers: Readonly<Record<string, string>>;
   readonly body: Body;
 };
-/** A character a byte: of 100,000 waiting tasks a Buffer each would take more than their bytes. */
+/**
+ * A task's body as a Latin-1 string, one character per byte. With 100,000 waiting tasks, the
+ * overhead of a Buffer per task would exceed the data.
+ */
 export type TaskBytes = string;
 export type AppEngineHttpRequest<Body = TaskBytes> = Payload<Body> & {
   readonly relativeUri: string;
@@ -29,7 +32,7 @@ export type HttpRequest<Body = TaskBytes> = Payload<Body> & {
 };
 export type View = 'VIEW_UNSPECIFIED' | 'BASIC' | 'FULL';
 
-/** Where a task goes and what it carries; exactly one of the two. */
+/** A task's request, for either an App Engine target or an HTTP target. */
 export type Target =
   | { readonly appEngineHttpRequest: AppEngineHttpRequest }
   | { readonly httpRequest: HttpRequest };
@@ -52,13 +55,13 @@ export type Task = {
   responseCount: number;
   firstAttemptAtMs?: number;
   lastAttempt?: Attempt;
-  /** HTTP status of the attempt before, if it was answered. */
+  /** The HTTP status of the previous attempt, if it got a response. */
   previousResponse?: number | undefined;
 };
 
 export const bytesOf = (body: TaskBytes): Buffer => Buffer.from(body, 'latin1');
 
-/** google.cloud.tasks.v2.Task; every view but FULL leaves out the body. */
+/** The task as a google.cloud.tasks.v2.Task message. Only the FULL view includes the body. */
 export function taskMessage(task: Task, view: View) {
   const shown = <Request extends { readonly body: TaskBytes }>(request: Request) => ({
     ...request,

@@ -2,9 +2,9 @@ export type Rate = { readonly perSecond: number; readonly burst: number };
 export type Bucket = { readonly tokens: number; readonly filledAtMs: number };
 
 /**
- * A token that is missing less than this has come: sums of fractions do not reach whole numbers. At
- * 500 a second it still takes longer than the quarter of a microsecond by which instants of today
- * differ; a shorter wait would end at the instant at which it began.
+ * The fraction of a token that may be missing because of floating-point rounding. Even at 500
+ * tokens per second, this fraction takes longer to refill than the resolution of current timestamps
+ * (0.25 µs). A shorter wait would end at the instant at which it began.
  */
 const roundingError = 2e-4;
 
@@ -13,7 +13,9 @@ export function refill(bucket: Bucket, { perSecond, burst }: Rate, nowMs: number
   return { tokens: Math.min(bucket.tokens + gained, burst), filledAtMs: nowMs };
 }
 
-/** Takes one token of a bucket that is filled up to now, or tells when there will be one. */
+/**
+ * Takes a token from a bucket that was just refilled, or returns when the next token is available.
+ */
 export function takeToken(
   bucket: Bucket,
   rate: Rate,

@@ -3,8 +3,8 @@ import type { Journal } from '../core/journal.ts';
 export type Tombstones = ReturnType<typeof createTombstones>;
 
 /**
- * Names that may not be used again before an instant. All live equally long, so the oldest are in
- * front.
+ * Names that cannot be reused until they expire. All have the same lifetime, so insertion order is
+ * expiry order.
  */
 export function createTombstones(kind: string, keepMs: number, journal: Journal) {
   const oldestFirst = [...journal.load<number>(kind)].sort(([, a], [, b]) => a - b);

@@ -9,8 +9,8 @@ export type Waiting = {
 };
 
 /**
- * Tasks that are not due yet, with one timer for all of them: `ready` gets each when it is, and
- * those of one instant in their order.
+ * Holds the tasks that are not due yet, with one shared timer. Calls `ready` for each task when it
+ * is due; tasks with the same due time keep their insertion order.
  */
 export function createWaiting(time: Time, ready: (task: Task) => void): Waiting {
   const heap = timerHeap<Task>();
@@ -23,7 +23,9 @@ export function createWaiting(time: Time, ready: (task: Task) => void): Waiting 
     armed?.cancel();
     armed = { dueAtMs, cancel: time.at(dueAtMs, fire) };
   };
-  /** One at a time: the next one of the same instant has a timer after what this one makes. */
+  /**
+   * Releases one task per firing. The next task gets a new timer, even if it has the same due time.
+   */
   const fire = () => {
     armed = undefined;
     const due = heap.take(time.nowMs());

@@ -1,35 +1,36 @@
 import { afterTurns } from '../core/time.ts';
 
 export type Batches = {
-  /** Runs it after all earlier ones: at once, unless the present batch is full. */
+  /** Runs a handler after all earlier handlers: immediately, unless the current batch is full. */
   run(handle: () => void): void;
-  /** Drops what waits. */
+  /** Drops the waiting handlers. */
   close(): void;
 };
 
 const leastBatch = 8;
 
 /**
- * Node sends the body of an answer, asks for its trailers and sends those in a turn of the event
- * loop each.
+ * Node needs three turns of the event loop for a response: to send the body, to ask for the
+ * trailers, and to send the trailers.
  */
 const turnsToLeave = 3;
 
 /**
- * Lets the first answers to a burst of calls leave before the rest is handled, so that client and
- * emulator work at the same time. Answered all at once, the calls come back as one burst, and each
- * side idles half of the time.
+ * Handles a burst of calls in batches, and sends each batch's responses before the next batch runs,
+ * so that client and emulator work in parallel. If all calls were answered at once, the next calls
+ * would arrive as another burst, and each side would be idle half of the time.
  */
 export function createBatches(): Batches {
   const waiting: (() => void)[] = [];
   let handled = 0;
   /**
-   * Each in a callback of its own, so that its answer is written before the next one is handled.
+   * Runs each handler in its own callback, so that its response is written before the next handler
+   * runs.
    */
   const releaseOne = () => afterTurns(1, () => waiting.shift()?.());
   const next = (): void => {
-    // A long queue goes in large batches: each costs writes to the socket, and a commit to a data
-    // folder.
+    // A long queue uses larger batches, because each batch costs socket writes and, with a data
+    // folder, a commit.
     handled = Math.min(waiting.length, Math.max(leastBatch, waiting.length >> 2));
     if (handled > 0) afterTurns(turnsToLeave, next);
     for (let count = 0; count < handled; count++) releaseOne();

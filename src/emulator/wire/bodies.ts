@@ -3,12 +3,12 @@ import type { ProtoMethod } from '../core/grpc.ts';
 import { prefixBytes } from './frames.ts';
 
 /**
- * Answers share a write up to this size. The others stay unencoded until it has left, so a client
- * that does not read costs no copies.
+ * Responses are combined into one write up to this size. The rest stay unencoded until that write
+ * completes, so a client that does not read causes no copies.
  */
 const writeBytes = 64 * 1024;
 
-/** From this size on a body has memory of its own, and no slice of Node's pool. */
+/** A body of at least this size gets its own memory instead of a slice of Node's buffer pool. */
 const ownBytes = 4 * 1024;
 
 class BodyWriter extends protobuf.BufferWriter {
@@ -16,8 +16,8 @@ class BodyWriter extends protobuf.BufferWriter {
     bytes < ownBytes ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes);
 
   /**
-   * Each timestamp has its seconds as text, which protobufjs would parse with 64-bit arithmetic in
-   * objects.
+   * A fast path for safe integers. The seconds of every timestamp are a string, which protobufjs
+   * would parse with object-based 64-bit arithmetic.
    */
   override int64(value: protobuf.Long | number | string): protobuf.Writer {
     const number = Number(value);
@@ -26,8 +26,8 @@ class BodyWriter extends protobuf.BufferWriter {
 }
 
 /**
- * Takes the answers of one write from the front, and encodes each behind its prefix. They are never
- * compressed.
+ * Removes the responses for one write from the front of the array, and encodes each with its gRPC
+ * length prefix. Responses are never compressed.
  */
 export function takeBody(answers: object[], encode: ProtoMethod['responseEncode']): Buffer {
   const writer = new BodyWriter();

@@ -17,7 +17,7 @@ export type ServedMethod = ProtoMethod & {
 const ok: Ending = { code: status.OK };
 const withTrailers = { waitForTrailers: true, sendDate: false };
 
-/** Ends a call that has sent nothing, in one frame. */
+/** Ends a call that has sent nothing yet, with a single trailers-only frame. */
 export function refuse(stream: ServerHttp2Stream, ending: Ending): void {
   stream.respond(
     { ...responseHeaders, 'grpc-accept-encoding': acceptedEncodings, ...trailersOf(ending) },
@@ -26,13 +26,15 @@ export function refuse(stream: ServerHttp2Stream, ending: Ending): void {
 }
 
 /**
- * One gRPC call on an HTTP/2 stream, with what handlers use of a call of grpc-js.
+ * One gRPC call on an HTTP/2 stream. It implements the part of a grpc-js call that the handlers
+ * use.
  *
- * It emits `data` and `end` for a stream of requests, and `cancelled` where anything but its
- * handler ends it. A handler emits `error` to end it with a status, after what it has written.
+ * It emits `data` and `end` for a request stream, and `cancelled` if anything other than its
+ * handler ends the call. A handler emits `error` to end the call with a status, which is sent after
+ * the responses already written.
  */
 export class WireCall extends EventEmitter {
-  /** The request of a method that takes one. */
+  /** The request, unless the method takes a request stream. */
   request: object | undefined;
   cancelled = false;
   readonly connection: Http2Session | undefined;
@@ -65,8 +67,8 @@ export class WireCall extends EventEmitter {
   }
 
   /**
-   * Reads the requests, and runs the handler: at once for a stream of them, else when the client
-   * has ended its side.
+   * Starts reading requests. The handler of a request stream runs immediately; any other handler
+   * runs once the client has half-closed the call.
    */
   start(timeout: IncomingHttpHeaders[string], machine: Time): void {
     this.on('error', this.#finish);
@@ -85,8 +87,8 @@ export class WireCall extends EventEmitter {
   }
 
   /**
-   * The listeners let go of the call in the end: a closed stream lingers until a major collection,
-   * and must not take the request along.
+   * Attaches the stream's listeners, which drop their reference to the call on close. A closed
+   * stream lingers until a major collection, and must not keep the request in memory.
    */
   static #follow(stream: ServerHttp2Stream, followed: WireCall): void {
     let call: WireCall | undefined = followed;
@@ -123,7 +125,7 @@ export class WireCall extends EventEmitter {
     this.#read();
   }
 
-  /** Sends the headers ahead of the first answer. No method has metadata of its own in them. */
+  /** Sends the response headers before the first response. No method adds custom metadata. */
   sendMetadata(): void {
     if (this.#isOpen && !this.#stream.headersSent)
       this.#stream.respond(responseHeaders, withTrailers);
@@ -143,7 +145,7 @@ export class WireCall extends EventEmitter {
   }
 
   #handle(): void {
-    // It may have been cancelled while it waited for its batch.
+    // The call may have been cancelled while it waited for its batch.
     if (this.#ending || !this.#isOpen) return;
     try {
       this.#method.handle(this, (error, response) => {
@@ -196,8 +198,8 @@ export class WireCall extends EventEmitter {
   }
 
   /**
-   * Answers that are dropped take the handler's status with them: its OK would pass a part off as
-   * the whole.
+   * Drops the unsent responses and replaces the handler's status, because an OK would make a
+   * partial result look complete.
    */
   #cancel(ending: Ending): void {
     if (this.cancelled) return;
@@ -211,7 +213,7 @@ export class WireCall extends EventEmitter {
   #finish(ending: Ending): void {
     if (this.#ending) return;
     this.#ending = ending;
-    // A stream with unread requests would never close.
+    // Resume a paused stream, because a stream with unread requests never closes.
     if (this.#isPaused) this.#stream.resume();
     this.#send();
   }

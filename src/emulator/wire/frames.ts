@@ -2,7 +2,7 @@ import { gunzipSync, inflateSync } from 'node:zlib';
 import { RpcError, status } from '../core/grpc.ts';
 import { maxRequestBytes } from '../core/json-body.ts';
 
-/** A message follows one byte that says whether it is compressed, and four of its length. */
+/** The gRPC message prefix: a one-byte compression flag and a four-byte length. */
 export const prefixBytes = 5;
 
 const decompressors = new Map([
@@ -12,7 +12,7 @@ const decompressors = new Map([
 
 export const acceptedEncodings = ['identity', ...decompressors.keys()].join(',');
 
-/** Cuts the body of a call into its messages, wherever HTTP/2 has cut it. */
+/** Splits a call's body into gRPC messages, regardless of HTTP/2 frame boundaries. */
 export class FrameReader {
   readonly #encoding: string;
   #chunks: Buffer[] = [];
@@ -34,10 +34,9 @@ export class FrameReader {
   }
 
   /**
-   * The next message, once all of it is there.
+   * Returns the next message, or undefined until it has fully arrived.
    *
-   * @throws RpcError for one that is too large, as soon as its prefix says so, or that cannot be
-   * decompressed
+   * @throws RpcError if the prefix announces too large a message, or decompression fails
    */
   next(): Buffer | undefined {
     this.#prefix ??= this.#take(prefixBytes);

@@ -2,7 +2,7 @@ import type { OutgoingHttpHeaders } from 'node:http2';
 import type { StatusObject } from '@grpc/grpc-js';
 import { RpcError, status } from '../core/grpc.ts';
 
-/** How a call ends. */
+/** The final status of a call. */
 export type Ending = Partial<StatusObject>;
 
 export const responseHeaders = { 'content-type': 'application/grpc+proto' } as const;
@@ -29,9 +29,9 @@ const unitMs: Readonly<Record<string, number>> = {
   n: 1e-6,
 };
 
-/** @throws RpcError for a `grpc-timeout` that is none */
+/** @throws RpcError for a malformed `grpc-timeout` header */
 export function timeoutMsOf(header: string): number {
-  // The protocol has eight digits at most; grpc-js rounds up to a ninth.
+  // The protocol allows at most eight digits, but grpc-js can round up to nine, so accept more.
   const [, count, unit = ''] = /^(\d+)(\w)$/.exec(header) ?? [];
   const ms = unitMs[unit];
   if (ms === undefined)

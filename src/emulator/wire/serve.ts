@@ -8,11 +8,11 @@ import { refuse, type ServedMethod, WireCall } from './call.ts';
 export type GrpcServer = {
   /** Serves a connection that speaks HTTP/2. */
   take(socket: Socket): void;
-  /** Ends its timers. Calls end with their sockets. */
+  /** Cancels the server's timers. Calls end when their sockets close. */
   close(): void;
 };
 
-/** A stream that fails also closes, which cancels its call. */
+/** Stream errors need no handling: a failed stream also closes, which cancels its call. */
 const ignore = () => {};
 
 /**
@@ -22,13 +22,13 @@ const ignore = () => {};
 const pubsubSettings = { maxConcurrentStreams: 100 };
 
 /**
- * Node takes 1,000 cancelled calls in a burst for an attack, and ends their connection with every
- * other call on it. Ordinary clients get there: Python's cancels each read of a document once it
- * has the answer.
+ * Node treats a burst of 1,000 cancelled calls as an attack, and closes the connection with all its
+ * other calls. Ordinary clients reach that limit: the Python client cancels each document read once
+ * it has the response.
  */
 const anyCancels = { streamResetBurst: 1e9, streamResetRate: 1e9 };
 
-/** gRPC straight on Node's HTTP/2, which does flow control and answers pings. */
+/** A gRPC server built directly on Node's HTTP/2, which handles flow control and pings. */
 export function serveGrpc(register: (server: Registry) => void): GrpcServer {
   const methods = new Map<string, ServedMethod>();
   register({
@@ -40,12 +40,12 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
         });
     },
   });
-  // Deadlines are on the machine's clock, whatever time the emulator keeps.
+  // Deadlines use the system clock, even under manual time.
   const machine = realTime();
   const batches = createBatches();
   const settings = methods.has('/google.pubsub.v1.Subscriber/StreamingPull') ? pubsubSettings : {};
-  // By default Node refuses new calls while 10 MB of answers wait on their connection, and an 11th
-  // ping, which a burst of publishes may need.
+  // By default, Node rejects new calls while 10 MB of responses are queued on a connection, and
+  // allows only 10 outstanding pings. A burst of publishes may need more pings.
   const server = createServer({
     maxSessionMemory: Number.MAX_SAFE_INTEGER,
     maxOutstandingPings: 100,
