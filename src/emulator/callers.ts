@@ -29,10 +29,10 @@ export function refusalOf(
   const isFollowedLink = method === 'GET' && headers['sec-fetch-mode'] === 'navigate';
   if ((site === 'cross-site' || site === 'same-site') && !isFollowedLink)
     return 'a page of another site may not call the emulator';
-  const name = nameIn(host);
-  if (isOfThisMachine(name) || allowedHosts.includes(name)) return undefined;
-  const isOfPage = origin !== undefined || site !== undefined;
-  if (!isOfPage && isOfPrivateNetwork(name)) return undefined;
+  const name = hostNameOf(host);
+  if (isLocalOrAddress(name) || allowedHosts.includes(name)) return undefined;
+  const isFromBrowser = origin !== undefined || site !== undefined;
+  if (!isFromBrowser && isPrivateName(name)) return undefined;
   return `the host ${name} is not allowed; ${hostAdvice(name)}`;
 }
 
@@ -41,7 +41,7 @@ export function refusalOf(
  * @throws Error unless the value is a single host name
  */
 export function checkHost(given: string): string {
-  const name = nameIn(given.trim());
+  const name = hostNameOf(given.trim());
   if (!/^[\w-]+(\.[\w-]+)*$/.test(name))
     throw new Error(
       `the allowed host is "${given}"; it must be one name, such as emulator.example.com`,
@@ -77,7 +77,7 @@ const numericHost = /^(\d+|0x[\da-f]*)(\.(\d+|0x[\da-f]*))*\.?$/;
 const originHost = (origin: string): string | undefined =>
   /^https?:\/\/(.+)$/.exec(origin.toLowerCase())?.[1];
 
-const nameIn = (host: string): string =>
+const hostNameOf = (host: string): string =>
   host
     .toLowerCase()
     .replace(/:\d*$/, '')
@@ -88,12 +88,11 @@ const nameIn = (host: string): string =>
  * Hosts that are safe from DNS rebinding: localhost and IP addresses. An empty host is safe too,
  * because browsers always send the Host header.
  */
-const isOfThisMachine = (name: string): boolean =>
+const isLocalOrAddress = (name: string): boolean =>
   name === '' || name === 'localhost' || name.endsWith('.localhost') || isIP(name) !== 0;
 
 /**
  * Names that cannot be registered in public DNS, such as a container's name or
  * `host.docker.internal`.
  */
-const isOfPrivateNetwork = (name: string): boolean =>
-  !name.includes('.') || name.endsWith('.internal');
+const isPrivateName = (name: string): boolean => !name.includes('.') || name.endsWith('.internal');

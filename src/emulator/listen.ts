@@ -36,12 +36,12 @@ export async function listen(
     sockets.add(socket);
     socket.once('close', () => sockets.delete(socket));
     socket.on('error', () => socket.destroy());
-    handOver(socket, (isHttp2) =>
+    detectProtocol(socket, (isHttp2) =>
       isHttp2 ? calls.take(socket) : plain.emit('connection', socket),
     );
   });
   return {
-    address: `${reachedAt(host)}:${await bind(front, port, host)}`,
+    address: `${clientHostOf(host)}:${await bind(front, port, host)}`,
     close: () =>
       new Promise((resolve) => {
         front.close(() => resolve());
@@ -53,11 +53,11 @@ export async function listen(
 }
 
 /** The host that a local client uses to reach the listen address. */
-const reachedAt = (host: string): string =>
+const clientHostOf = (host: string): string =>
   host === '0.0.0.0' || host === '::' ? '127.0.0.1' : net.isIPv6(host) ? `[${host}]` : host;
 
 /** Reads just enough to detect the protocol, puts those bytes back, and calls `take`. */
-function handOver(socket: Socket, take: (isHttp2: boolean) => void): void {
+function detectProtocol(socket: Socket, take: (isHttp2: boolean) => void): void {
   let head = Buffer.alloc(0);
   const read = () => {
     const chunk: Buffer | null = socket.read();

@@ -96,7 +96,7 @@ const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
  * A rule for Commit also matches BatchWrite. The toolkit sends a single write in a Commit and
  * concurrent writes in a BatchWrite, and a rule for its writes must match both.
  */
-const isAimedAt = ({ rpc }: FaultRule, called: string | undefined): boolean =>
+const matchesRpc = ({ rpc }: FaultRule, called: string | undefined): boolean =>
   rpc === undefined ||
   rpc === called ||
   (rpc === 'Firestore.Commit' && called === 'Firestore.BatchWrite');
@@ -207,7 +207,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
       for (const entry of rules) {
         const { rule } = entry;
         if (rule.kind !== kind || entry.left <= 0) continue;
-        if (!isAimedAt(rule, site.rpc)) continue;
+        if (!matchesRpc(rule, site.rpc)) continue;
         if (rule.resource !== undefined && !site.resource.includes(rule.resource)) continue;
         const random = randomFor(entry, kind, site);
         if (random() >= (rule.probability ?? 1)) continue;

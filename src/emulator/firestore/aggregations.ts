@@ -15,7 +15,7 @@ export type Aggregation = { readonly alias: string } & (
   | { readonly operator: 'avg'; readonly avg: { readonly field: FieldReference | null } }
 );
 
-const mostAggregations = 5;
+const maxAggregations = 5;
 
 /**
  * Computes each aggregation, and returns the results by alias.
@@ -26,10 +26,10 @@ export function aggregated(
   aggregations: readonly Aggregation[],
 ): Record<string, Value> {
   if (aggregations.length === 0)
-    throw invalidArgument(`Aggregations can not be empty; a query needs 1 to ${mostAggregations}`);
-  if (aggregations.length > mostAggregations)
+    throw invalidArgument(`Aggregations can not be empty; a query needs 1 to ${maxAggregations}`);
+  if (aggregations.length > maxAggregations)
     throw invalidArgument(
-      `the query has ${aggregations.length} aggregations; it needs 1 to ${mostAggregations}`,
+      `the query has ${aggregations.length} aggregations; it needs 1 to ${maxAggregations}`,
     );
   const results: Record<string, Value> = {};
   let unnamed = 0;

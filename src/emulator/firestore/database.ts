@@ -113,9 +113,9 @@ export function createDatabase({
   countCommit,
 }: DatabaseParts): Database {
   /** The latest commit time or read time given out. Every new commit gets a later time. */
-  let namedAtMicros = kept?.committedAtMicros ?? 0;
+  let latestMicros = kept?.committedAtMicros ?? 0;
   const documents = createDocuments(kept?.documents);
-  const past = createPast(namedAtMicros);
+  const past = createPast(latestMicros);
   const locks = createReadLocks<Transaction>();
   const transactions = createTransactions({
     time,
@@ -133,15 +133,15 @@ export function createDatabase({
   const watchers = new Set<Watcher>();
 
   const presentMicros = () => {
-    namedAtMicros = Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros);
-    return namedAtMicros;
+    latestMicros = Math.max(Math.floor(time.nowMs() * 1_000), latestMicros);
+    return latestMicros;
   };
   const planUncounted = (writes: readonly Write[]) =>
     planCommit(
       name,
       writes,
       documents.get,
-      Math.max(Math.floor(time.nowMs() * 1_000), namedAtMicros + 1),
+      Math.max(Math.floor(time.nowMs() * 1_000), latestMicros + 1),
     );
   const locksFor = (writes: readonly Write[]) => () =>
     writeLocksOf(writes, planUncounted, documents.get);
@@ -156,14 +156,14 @@ export function createDatabase({
 
   const apply = ({ writes, changes, results, commitAtMicros }: CommitPlan): CommitResponse => {
     countCommit?.(writes, 'applied');
-    namedAtMicros = commitAtMicros;
+    latestMicros = commitAtMicros;
     documents.apply(changes.values());
     past.note(changes.values(), commitAtMicros);
     journal.commit(changes.values(), commitAtMicros);
-    const doomed = locks.holdersOf(changes.values());
-    if (doomed.size > 0) {
+    const invalidated = locks.holdersOf(changes.values());
+    if (invalidated.size > 0) {
       const lost: CommitResult = { kind: 'refused', error: contention() };
-      for (const holder of doomed) transactions.end(holder, lost);
+      for (const holder of invalidated) transactions.end(holder, lost);
     }
     if (watchers.size > 0) {
       const made = [...changes.values()].filter(({ before, after }) => before !== after);
@@ -178,20 +178,20 @@ export function createDatabase({
     const ends = [...holders].map(
       (holder) => new Promise<void>((resolve) => holder.whenEnded.add(resolve)),
     );
-    const { promise: turnedAway, reject } = Promise.withResolvers<never>();
+    const { promise: rejected, reject } = Promise.withResolvers<never>();
     const cancelTimeout = time.after(lockTimeoutMs, () =>
       reject(aborted('Transaction lock timeout.')),
     );
     waiting.add(reject);
     try {
-      await Promise.race([Promise.all(ends), turnedAway]);
+      await Promise.race([Promise.all(ends), rejected]);
     } finally {
       waiting.delete(reject);
       cancelTimeout();
     }
   };
 
-  const commitAlone = <Answer>(
+  const commitWithoutTransaction = <Answer>(
     writes: readonly Write[],
     applied: (plan: CommitPlan) => Answer,
   ): Answer | Promise<Answer> => {
@@ -302,7 +302,7 @@ export function createDatabase({
   const close = () => {
     transactions.close();
     const closed = new RpcError(status.UNAVAILABLE, `the database ${name} was closed`);
-    for (const turnAway of waiting) turnAway(closed);
+    for (const rejectWaiter of waiting) rejectWaiter(closed);
     lockWaits?.rejectAll(closed);
   };
 
@@ -314,9 +314,9 @@ export function createDatabase({
     commit: (writes, transaction) =>
       transaction.length > 0
         ? commitTransaction(writes, transaction.toString())
-        : commitAlone(writes, apply),
+        : commitWithoutTransaction(writes, apply),
     commitOne: (write) =>
-      commitAlone([write], (planned) => {
+      commitWithoutTransaction([write], (planned) => {
         apply(planned);
         return documents.get(targetOf(write));
       }),

@@ -21,9 +21,9 @@ export function inScope(
 }
 
 /** Smaller collections get no order index, because sorting them is as fast as a lookup. */
-const leastSorted = 1_000;
+const minDocumentsForOrderIndex = 1_000;
 /** The limit of order indexes per collection. Each index uses memory for every document. */
-const mostOrders = 20;
+const maxOrderIndexes = 20;
 
 type Collection = {
   readonly documents: Map<string, StoredDocument>;
@@ -87,20 +87,20 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       if (
         !collection ||
         others.length > 0 ||
-        collection.documents.size < Math.max(count, leastSorted)
+        collection.documents.size < Math.max(count, minDocumentsForOrderIndex)
       )
         return undefined;
       const { documents, index, orders } = collection;
       // If few documents match, a scan beats walking the order index until enough are found.
-      const fitting = index.candidates(plan.equalities)?.size ?? documents.size;
-      if (fitting * fitting < count * documents.size) return undefined;
+      const matchCount = index.candidates(plan.equalities)?.size ?? documents.size;
+      if (matchCount * matchCount < count * documents.size) return undefined;
       const name = JSON.stringify(
         plan.orders.map(({ fieldPath, descending }) => [fieldPath, descending]),
       );
       const order = orders.get(name) ?? createOrderIndex(plan, documents.values());
       orders.set(name, order);
       const [oldest = ''] = orders.keys();
-      if (orders.size > mostOrders) orders.delete(oldest);
+      if (orders.size > maxOrderIndexes) orders.delete(oldest);
       return order.within(plan.position);
     },
     apply(changes) {

@@ -157,7 +157,7 @@ function checkNames(op: string, value: Value): void {
  * NaN. `!=` and `not-in` match values of other types too, but never null.
  */
 function comparison(op: string, wanted: Value): (held: Value) => boolean {
-  const order = isFindable(wanted) ? typeOrder(wanted) : undefined;
+  const order = isNeitherNullNorNaN(wanted) ? typeOrder(wanted) : undefined;
   const inRange = (fits: (compared: number) => boolean) => (held: Value) =>
     typeOrder(held) === order && !isNaNValue(held) && fits(compareValues(held, wanted));
   switch (op) {
@@ -189,7 +189,7 @@ function membership(
   choices: readonly Value[],
 ): (held: Value) => boolean {
   const chosen = (held: Value) => choices.some((choice) => equalValues(held, choice));
-  const found = (held: Value) => isFindable(held) && chosen(held);
+  const found = (held: Value) => isNeitherNullNorNaN(held) && chosen(held);
   if (op === 'IN') return found;
   if (op === 'ARRAY_CONTAINS_ANY') return (held) => itemsOf(held).some(found);
   const neverMatches = choices.some((choice) => choice.valueType === 'nullValue');
@@ -197,7 +197,7 @@ function membership(
 }
 
 /** False for null and NaN, which never match `in` or an array filter, and cannot bound a range. */
-const isFindable = (value: Value) => value.valueType !== 'nullValue' && !isNaNValue(value);
+const isNeitherNullNorNaN = (value: Value) => value.valueType !== 'nullValue' && !isNaNValue(value);
 
 function choicesOf(op: string, value: Value): readonly Value[] {
   const choices = itemsOf(value);

@@ -38,29 +38,29 @@ export type IndexDefinitions = {
  */
 export function checkIndexes(given: unknown): IndexDefinitions {
   if (!isObject(given)) throw new Error('the index definitions must be an object');
-  const indexes = entriesOf(given, 'indexes').map(indexOfToday);
+  const indexes = entriesOf(given, 'indexes').map(toCurrentIndex);
   for (const [index, entry] of indexes.entries()) {
     const fields = isObject(entry) && Array.isArray(entry.fields) ? entry.fields : [];
-    const isRight =
+    const isValid =
       isObject(entry) &&
       isText(entry.collectionGroup) &&
       isScope(entry.queryScope) &&
       fields.length > 0 &&
       fields.every(isField);
-    if (!isRight)
+    if (!isValid)
       throw new Error(
         `indexes[${index}] needs collectionGroup, queryScope and fields, each with fieldPath and order or arrayConfig`,
       );
   }
   for (const [index, entry] of entriesOf(given, 'fieldOverrides').entries()) {
     const modes = isObject(entry) ? (entry.indexes ?? []) : undefined;
-    const isRight =
+    const isValid =
       isObject(entry) &&
       isText(entry.collectionGroup) &&
       isText(entry.fieldPath) &&
       Array.isArray(modes) &&
       modes.every(isMode);
-    if (!isRight)
+    if (!isValid)
       throw new Error(
         `fieldOverrides[${index}] needs collectionGroup, fieldPath and indexes, each with order or arrayConfig`,
       );
@@ -74,7 +74,7 @@ function entriesOf(given: Record<string, unknown>, list: string): readonly unkno
   return entries;
 }
 
-function indexOfToday(entry: unknown): unknown {
+function toCurrentIndex(entry: unknown): unknown {
   if (!isObject(entry)) return entry;
   const {
     collectionId,
@@ -87,11 +87,11 @@ function indexOfToday(entry: unknown): unknown {
     ...rest,
     collectionGroup,
     queryScope,
-    fields: Array.isArray(fields) ? fields.map(fieldOfToday) : fields,
+    fields: Array.isArray(fields) ? fields.map(toCurrentField) : fields,
   };
 }
 
-function fieldOfToday(field: unknown): unknown {
+function toCurrentField(field: unknown): unknown {
   if (!isObject(field) || field.mode === undefined) return field;
   const { mode, ...rest } = field;
   return {

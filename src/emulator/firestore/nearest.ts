@@ -10,7 +10,7 @@ type Vector = readonly number[];
 /** A vector distance measure. `sign` is -1 if a greater value means nearer. */
 type Measure = { readonly sign: 1 | -1; between(left: Vector, right: Vector): number };
 
-const mostNeighbours = 1_000;
+const maxNeighbours = 1_000;
 
 const dot = (left: Vector, right: Vector) =>
   left.reduce((sum, item, index) => sum + item * (right[index] ?? 0), 0);
@@ -48,7 +48,7 @@ export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindN
   const isNearEnough = (distance: number) =>
     !distanceThreshold || distance * measure.sign <= distanceThreshold.value * measure.sign;
   // The cosine distance of a zero vector is NaN, which sorts last.
-  const farness = ({ distance = Number.NaN }: Row) =>
+  const sortKeyOf = ({ distance = Number.NaN }: Row) =>
     Number.isNaN(distance) ? Number.POSITIVE_INFINITY : distance * measure.sign;
   const hasVector = (value: Value | undefined) =>
     value && vectorItems(value)?.length === wanted.length;
@@ -72,7 +72,7 @@ export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindN
           : { ...document.fields, [distanceResultField]: doubleOf(distance) };
       return { document: { ...document, fields }, keys: row.keys, distance };
     },
-    compare: (left, right) => farness(left) - farness(right) || plan.compare(left, right),
+    compare: (left, right) => sortKeyOf(left) - sortKeyOf(right) || plan.compare(left, right),
   };
 }
 
@@ -92,9 +92,9 @@ function checked({
       `distance_measure is ${distanceMeasure}; it must be one of ${[...measures.keys()].join(', ')}`,
     );
   const limit = given?.value ?? 0;
-  if (limit < 1 || limit > mostNeighbours)
+  if (limit < 1 || limit > maxNeighbours)
     throw invalidArgument(
-      `the limit of find_nearest is ${limit}; it must be 1 to ${mostNeighbours}`,
+      `the limit of find_nearest is ${limit}; it must be 1 to ${maxNeighbours}`,
     );
   if (distanceResultField !== '') checkFieldName(distanceResultField);
   return { fieldPath: vectorField.fieldPath, wanted, measure, limit };

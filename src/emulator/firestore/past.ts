@@ -33,7 +33,7 @@ type Version = {
 };
 type Hold = { readonly atMicros: number; readonly versions: Version[] };
 
-const heldAt = ({ document, untilMicros }: Version, atMicros: number) =>
+const wasCurrentAt = ({ document, untilMicros }: Version, atMicros: number) =>
   document.updatedAtMicros <= atMicros && atMicros < untilMicros;
 
 export function createPast(sinceMicros: number): Past {
@@ -48,9 +48,9 @@ export function createPast(sinceMicros: number): Past {
    * Gives an evicted version to the latest hold that needs it, which keeps it for all holds. If no
    * hold needs the version, it is discarded.
    */
-  const handOver = (version: Version) => {
+  const passToHold = (version: Version) => {
     let keeper: Hold | undefined;
-    for (const hold of holds.values()) if (heldAt(version, hold.atMicros)) keeper = hold;
+    for (const hold of holds.values()) if (wasCurrentAt(version, hold.atMicros)) keeper = hold;
     keeper?.versions.push(version);
   };
   const trim = (nowMicros: number) => {
@@ -60,7 +60,7 @@ export function createPast(sinceMicros: number): Past {
       versions[first++] = undefined;
       keptBytes -= oldest.bytes;
       knownSinceMicros = oldest.untilMicros;
-      handOver(oldest);
+      passToHold(oldest);
     }
     if (first < mostVersions) return;
     versions = versions.slice(first);
@@ -86,7 +86,7 @@ export function createPast(sinceMicros: number): Past {
         atMicros < knownSinceMicros ? [...holds.values()].flatMap((hold) => hold.versions) : [];
       const found = new Map<string, StoredDocument>();
       for (const version of [...handed, ...later])
-        if (version && heldAt(version, atMicros))
+        if (version && wasCurrentAt(version, atMicros))
           found.set(version.document.name, version.document);
       return found;
     },
@@ -96,7 +96,7 @@ export function createPast(sinceMicros: number): Past {
     release(holder) {
       const released = holds.get(holder);
       holds.delete(holder);
-      for (const version of released?.versions ?? []) handOver(version);
+      for (const version of released?.versions ?? []) passToHold(version);
     },
   };
 }

@@ -14,8 +14,8 @@ type Condition = {
   readonly values: readonly Value[];
 };
 
-const mostInequalityFields = 10;
-const mostParts = 100;
+const maxInequalityFields = 10;
+const maxQueryParts = 100;
 const negations = new Set(['NOT_EQUAL', 'NOT_IN', 'IS_NOT_NULL', 'IS_NOT_NAN']);
 const choices = new Set(['IN', 'ARRAY_CONTAINS_ANY']);
 
@@ -32,16 +32,16 @@ export function checkLimits(
   const database = databaseOf(parent);
   const conditions = query.where ? conditionsOf(query.where) : [];
   const parts = conditions.length + query.orderBy.length + (parent === rootOf(database) ? 0 : 1);
-  if (parts > mostParts)
+  if (parts > maxQueryParts)
     throw invalidArgument(
-      `filters, orders and parent document of the query are ${parts}; the limit is ${mostParts}`,
+      `filters, orders and parent document of the query are ${parts}; the limit is ${maxQueryParts}`,
     );
   for (const condition of conditions) checkValues(condition, database);
   if (query.where) checkCombination(query.where, conditions);
   checkInequalities(new Set(inequalities), conditions);
   checkOrders(query, inequalities);
   checkCursors(query);
-  if (query.from[0]?.collectionId === '') checkByNameAlone(query, conditions);
+  if (query.from[0]?.collectionId === '') checkUsesOnlyName(query, conditions);
 }
 
 export function conditionsOf(filter: Filter): Condition[] {
@@ -137,9 +137,9 @@ const isSame = (left: Condition, right: Condition) =>
   left.fieldPath === right.fieldPath && equalValues(arrayOf(left.values), arrayOf(right.values));
 
 function checkInequalities(fields: ReadonlySet<string>, conditions: readonly Condition[]): void {
-  if (fields.size > mostInequalityFields)
+  if (fields.size > maxInequalityFields)
     throw invalidArgument(
-      `the query has inequalities on ${fields.size} fields; the limit is ${mostInequalityFields}`,
+      `the query has inequalities on ${fields.size} fields; the limit is ${maxInequalityFields}`,
     );
   if (
     fields.size > 0 &&
@@ -181,7 +181,7 @@ function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
  * A query without a collection id can use only the document name, because no field index spans
  * collections with different ids.
  */
-function checkByNameAlone({ orderBy }: StructuredQuery, conditions: readonly Condition[]): void {
+function checkUsesOnlyName({ orderBy }: StructuredQuery, conditions: readonly Condition[]): void {
   const isByName = orderBy.every(
     ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
   );

@@ -25,12 +25,12 @@ type AggregationRequest = QueryRequest & {
 type Executed = { readonly answers: readonly object[]; readonly cost: Cost };
 
 /** An aggregation reads only the index. This many index entries are billed as one document read. */
-const indexEntriesOfRead = 1_000;
+const indexEntriesPerRead = 1_000;
 /**
  * A nearest-neighbour search scans every vector that passes its filter. This many vectors are
  * billed as one document read.
  */
-const vectorsOfRead = 100;
+const vectorsPerRead = 100;
 
 /** @param counted receives the document reads of each call, as production bills them */
 export function queryMethods(
@@ -117,7 +117,7 @@ function documentsOf({ query, readTime }: Reader, plan: QueryPlan): Executed {
   if (answers.length === 0 || skipped > 0) answers.unshift({ readTime, skippedResults: skipped });
   const documents = rows.length + skipped;
   const vectors = plan.vector ? query(plan.vector.searched).rows.length : 0;
-  const reads = Math.max(documents + Math.ceil(vectors / vectorsOfRead), 1);
+  const reads = Math.max(documents + Math.ceil(vectors / vectorsPerRead), 1);
   return {
     answers,
     cost: { results: rows.length, documents, indexEntries: Math.max(documents, vectors), reads },
@@ -136,7 +136,7 @@ function aggregationOf(
       results: 1,
       documents: 0,
       indexEntries: rows.length,
-      reads: Math.max(Math.ceil(rows.length / indexEntriesOfRead), 1),
+      reads: Math.max(Math.ceil(rows.length / indexEntriesPerRead), 1),
     },
   };
 }

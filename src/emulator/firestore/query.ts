@@ -110,14 +110,14 @@ function rowsInOrder(plan: QueryPlan, sorted: Iterable<StoredDocument>): Row[] {
  */
 function firstRows(plan: QueryPlan, candidates: Iterable<StoredDocument>, count: number): Row[] {
   const rows: Row[] = [];
-  const mayBeCut = count < 1_000;
+  const isSmallCount = count < 1_000;
   for (const document of candidates) {
     const row = plan.rowOf(document);
     if (!row) continue;
-    if (!mayBeCut) rows.push(row);
+    if (!isSmallCount) rows.push(row);
     else insertSorted(rows, row, count, plan.compare);
   }
-  return mayBeCut ? rows : rows.sort(plan.compare).slice(0, count);
+  return isSmallCount ? rows : rows.sort(plan.compare).slice(0, count);
 }
 
 function scopeOf(parent: string, from: StructuredQuery['from']): Scope {

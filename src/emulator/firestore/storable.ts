@@ -13,10 +13,10 @@ export const documentLimitBytes = 1_048_576;
 export const requestLimitBytes = 10_485_760;
 const valueLimitBytes = 1_048_487;
 const depthLimit = 20;
-const mostDimensions = 2_048;
+const maxDimensions = 2_048;
 /** The valid range of timestamps: the years 1 to 9999. */
-const leastSeconds = -62_135_596_800;
-const mostSeconds = 253_402_300_799;
+const minSeconds = -62_135_596_800;
+const maxSeconds = 253_402_300_799;
 
 /** Validates field names and values for storage, and truncates timestamps to microseconds. */
 export function storableFields(fields: Fields, depth = 0): Fields {
@@ -41,8 +41,8 @@ export function storableValue(value: Value, depth = 0): Value {
     case 'timestampValue': {
       const { seconds, nanos } = value.timestampValue;
       if (
-        Number(seconds) < leastSeconds ||
-        Number(seconds) > mostSeconds ||
+        Number(seconds) < minSeconds ||
+        Number(seconds) > maxSeconds ||
         nanos < 0 ||
         nanos > 999_999_999
       )
@@ -96,9 +96,9 @@ export function checkComparable(value: Value): void {
 
 function checkVector(value: Value & { valueType: 'mapValue' }): Value {
   const items = vectorItems(value) ?? [];
-  if (items.length < 1 || items.length > mostDimensions)
+  if (items.length < 1 || items.length > maxDimensions)
     throw invalidArgument(
-      `a vector has ${items.length} dimensions; it needs 1 to ${mostDimensions}`,
+      `a vector has ${items.length} dimensions; it needs 1 to ${maxDimensions}`,
     );
   if (items.some((item) => item.valueType !== 'doubleValue' || Number.isNaN(item.doubleValue)))
     throw invalidArgument('a vector may hold only doubles, and no NaN');

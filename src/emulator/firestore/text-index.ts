@@ -17,7 +17,7 @@ export type TextIndex = {
 };
 
 /** Smaller collections are scanned, which is as fast as an index lookup. */
-const fewDocuments = 100;
+const minDocumentsForIndex = 100;
 
 export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>): TextIndex {
   const fields = new Map<string, Map<string, Map<string, StoredDocument>>>();
@@ -56,7 +56,7 @@ export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>):
 
   return {
     candidates(equalities) {
-      if (equalities.length === 0 || documents.size < fewDocuments) return undefined;
+      if (equalities.length === 0 || documents.size < minDocumentsForIndex) return undefined;
       const found = equalities.map(({ field, text }) => textsOf(field).get(text) ?? none);
       return found.reduce((fewest, holders) => (holders.size < fewest.size ? holders : fewest));
     },

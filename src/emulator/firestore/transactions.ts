@@ -28,12 +28,12 @@ export type Transaction = {
 const idleMs = 60_000;
 const totalMs = 270_000;
 /** How long outcomes are kept. Clients retry a commit with the same id for up to ten minutes. */
-const rememberedMs = 600_000;
+const outcomeRetentionMs = 600_000;
 /**
  * Limits the memory for outcomes under load. Fewer transactions than this are expected to commit
  * between two attempts of one commit.
  */
-const mostRemembered = 20_000;
+const maxOutcomes = 20_000;
 
 export type Transactions = {
   /** @param retried the id of the transaction whose age this one inherits; ignored if unknown */
@@ -102,11 +102,11 @@ export function createTransactions({
   const remember = (id: string, outcome: CommitResult) => {
     const nowMs = time.nowMs();
     for (let oldest = byAge.peek(); oldest !== undefined; oldest = byAge.peek()) {
-      if (outcomes.size < mostRemembered && nowMs < (outcomes.get(oldest)?.forgetAtMs ?? 0)) break;
+      if (outcomes.size < maxOutcomes && nowMs < (outcomes.get(oldest)?.forgetAtMs ?? 0)) break;
       byAge.take();
       forget(oldest);
     }
-    const forgetAtMs = nowMs + rememberedMs;
+    const forgetAtMs = nowMs + outcomeRetentionMs;
     outcomes.set(id, { outcome, forgetAtMs });
     byAge.push(id);
     // A rejected commit changed nothing, so it is not persisted. After a restart its id is unknown,

@@ -32,11 +32,13 @@ export async function sweepExpired(
     allDescendants: true,
   };
   const expired = [...database.documents.scan(scope)].filter(hasExpired);
-  const deleted = await Promise.all(expired.map((document) => deleteAsIs(database, document)));
+  const deleted = await Promise.all(
+    expired.map((document) => deleteIfUnchanged(database, document)),
+  );
   return deleted.filter(Boolean).length;
 }
 
-async function deleteAsIs(
+async function deleteIfUnchanged(
   { commit }: Database,
   { name, updatedAtMicros }: StoredDocument,
 ): Promise<boolean> {

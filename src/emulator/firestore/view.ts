@@ -22,15 +22,15 @@ const nothing: ViewChange = { shown: [], gone: [] };
 export function documentsView(names: readonly string[], documents: Documents): View {
   const watched = new Set(names);
   return {
-    first: () => partedBy([...watched].map((name) => [name, documents.get(name)])),
+    first: () => splitByExistence([...watched].map((name) => [name, documents.get(name)])),
     after: (changes) =>
-      partedBy(
+      splitByExistence(
         changes.filter(({ name }) => watched.has(name)).map(({ name, after }) => [name, after]),
       ),
   };
 }
 
-function partedBy(
+function splitByExistence(
   found: readonly (readonly [name: string, document: StoredDocument | undefined])[],
 ): ViewChange {
   return {
@@ -46,10 +46,10 @@ function partedBy(
 export function queryView(plan: QueryPlan, documents: Documents): View {
   return Number.isFinite(plan.limit) || plan.offset > 0
     ? windowView(plan, documents)
-    : openView(plan, documents);
+    : unlimitedView(plan, documents);
 }
 
-function openView(plan: QueryPlan, documents: Documents): View {
+function unlimitedView(plan: QueryPlan, documents: Documents): View {
   const matches = takesPart(plan, undefined);
   const held = new Set<string>();
   return {

@@ -49,7 +49,7 @@ function guard(
     if (rule) authority.demand(caller, rpc, rule(request as never, authority));
     else if (caller !== owner) throw unimplemented(`${rpc} for accounts`);
   };
-  const truthful = (caller: string, { request }: Call, answer: Answer): Answer => {
+  const withHeldPermissions = (caller: string, { request }: Call, answer: Answer): Answer => {
     if (!rpc.endsWith('.TestIamPermissions')) return answer;
     return (error, response) => {
       if (error) return answer(error);
@@ -69,7 +69,7 @@ function guard(
       return answer(wireError(rpc, error));
     }
     if (method.requestStream) checkEach(call, (request) => check(caller, request));
-    handle(call, truthful(caller, call, answer));
+    handle(call, withHeldPermissions(caller, call, answer));
   };
 }
 

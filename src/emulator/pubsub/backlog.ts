@@ -80,7 +80,7 @@ export type BacklogParts = {
 };
 
 /** The most messages that a consumer gets per turn, so that streams share the load. */
-const mostAtOnce = 100;
+const maxMessagesPerTurn = 100;
 
 export function createBacklog(parts: BacklogParts): Backlog {
   const { time, faults, journal, history, nextAckId, settings, retentionMs, forwardDead } = parts;
@@ -92,7 +92,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
    */
   const acked = recentAckIds();
 
-  const hit = (kind: FaultKind, { messageId }: PubsubMessage): Fault | undefined => {
+  const rollFault = (kind: FaultKind, { messageId }: PubsubMessage): Fault | undefined => {
     const fault = faults.roll(kind, site);
     if (fault) history.note(kind, messageId, name);
     return fault;
@@ -142,7 +142,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
 
   const takeFor = (consumer: Consumer): Item[] => {
     const room = consumer.room();
-    const most = Math.min(room.messages, mostAtOnce);
+    const most = Math.min(room.messages, maxMessagesPerTurn);
     const taken: Item[] = [];
     let bytes = 0;
     const admit = (item: Item) => {
@@ -156,7 +156,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     if (most > 0) queue.offer(consumer.keyBatch, admit);
     return taken;
   };
-  const lend = (item: Item, consumer: Consumer): Delivery => {
+  const startDelivery = (item: Item, consumer: Consumer): Delivery => {
     const { ackId } = leases.start(nextAckId(), item, consumer);
     item.deliveries += 1;
     history.note('delivered', item.message.messageId, name);
@@ -169,7 +169,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
   };
 
   const consumers = createConsumers((consumer) =>
-    takeFor(consumer).map((item) => lend(item, consumer)),
+    takeFor(consumer).map((item) => startDelivery(item, consumer)),
   );
   const leases = createLeases(time, (lease) => fail(lease, 'expired'));
   const queue = createQueue({ time, isOrdered: enableMessageOrdering, wake: consumers.wake });
@@ -187,10 +187,11 @@ export function createBacklog(parts: BacklogParts): Backlog {
   return {
     ...consumers,
     add(message) {
-      const isDuplicate = !settings().enableExactlyOnceDelivery && hit('duplicate', message);
+      const isDuplicate = !settings().enableExactlyOnceDelivery && rollFault('duplicate', message);
       for (let copy = 0; copy < (isDuplicate ? 2 : 1); copy++) {
         const isFree = !enableMessageOrdering || message.orderingKey === '';
-        const wait = hit('delay', message) ?? (isFree ? hit('reorder', message) : undefined);
+        const wait =
+          rollFault('delay', message) ?? (isFree ? rollFault('reorder', message) : undefined);
         queue.push(items.add(message), wait?.delayMs);
       }
       consumers.wake();
@@ -199,11 +200,11 @@ export function createBacklog(parts: BacklogParts): Backlog {
       const lease = leases.find(ackId);
       if (!lease) return acked.has(ackId);
       const { item } = lease;
-      if (hit('drop-ack', item.message)) {
+      if (rollFault('drop-ack', item.message)) {
         lease.isAckDropped = true;
         return true;
       }
-      if (hit('refuse-ack', item.message)) {
+      if (rollFault('refuse-ack', item.message)) {
         fail(lease, 'expired');
         return false;
       }
@@ -214,7 +215,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
       if (
         !enableExactlyOnceDelivery &&
         !item.replayed &&
-        hit('redeliver-after-ack', item.message)
+        rollFault('redeliver-after-ack', item.message)
       ) {
         item.replayed = true;
         putBack(item, 0);

@@ -19,7 +19,7 @@ export function staleAckIds(ackIds: readonly string[], answer: StaleAnswer): Rpc
     reason: 'EXACTLY_ONCE_ACKID_FAILURE',
     domain: 'pubsub.googleapis.com',
     metadata: Object.fromEntries(
-      fitting(ackIds).map((ackId) => [ackId, 'PERMANENT_FAILURE_INVALID_ACK_ID']),
+      idsThatFitTrailer(ackIds).map((ackId) => [ackId, 'PERMANENT_FAILURE_INVALID_ACK_ID']),
     ),
   });
 }
@@ -28,7 +28,7 @@ export function staleAckIds(ackIds: readonly string[], answer: StaleAnswer): Rpc
  * The ack ids that fit in the error's trailer; the rest go unreported. Clients accept trailers of
  * up to 8 KiB, and each id adds 40 bytes of overhead.
  */
-function fitting(ackIds: readonly string[]): string[] {
+function idsThatFitTrailer(ackIds: readonly string[]): string[] {
   let leftBytes = 4_096;
   return ackIds.filter((ackId) => {
     leftBytes -= Buffer.byteLength(ackId) + 40;
@@ -36,7 +36,7 @@ function fitting(ackIds: readonly string[]): string[] {
   });
 }
 
-const leastRemembered = 50_000;
+const generationSize = 50_000;
 
 /**
  * A bounded set of recently acked ids. It has two generations, and drops the older generation when
@@ -47,7 +47,7 @@ export function recentAckIds(): { add(ackId: string): void; has(ackId: string): 
   return {
     add(ackId) {
       newer.add(ackId);
-      if (newer.size >= leastRemembered) [older, newer] = [newer, new Set()];
+      if (newer.size >= generationSize) [older, newer] = [newer, new Set()];
     },
     has: (ackId) => newer.has(ackId) || older.has(ackId),
   };

@@ -31,7 +31,7 @@ type Round = { readonly connections: Set<Http2Session>; messages: number };
  * A round with this many messages is bulk load. It does not wait for the publishers to read their
  * responses, which would reduce throughput.
  */
-const bulk = 100;
+const bulkMessageCount = 100;
 
 export function createHeadStart(time: Time, journal: Journal): HeadStart {
   let open: Round | undefined;
@@ -44,7 +44,7 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
     await journal.saved()?.catch(() => {});
     // Node sends a response's body and its trailers in separate turns of the event loop.
     await twoTurns();
-    if (round.messages < bulk) await Promise.all([...round.connections].map(receipt));
+    if (round.messages < bulkMessageCount) await Promise.all([...round.connections].map(receipt));
     await earlier;
   };
   const begin = (): Round => {

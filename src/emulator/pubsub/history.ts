@@ -30,17 +30,17 @@ export type History = {
   clear(): void;
 };
 
-const mostEvents = 10_000;
+const maxEvents = 10_000;
 
 /**
  * A ring buffer of numbers and existing strings. Each message causes three events, so recording an
  * event allocates no object.
  */
 export function createHistory(time: Time): History {
-  const instants = new Float64Array(mostEvents);
-  const ids = new Float64Array(mostEvents);
-  const kinds: (Step | FaultKind)[] = new Array(mostEvents).fill('published');
-  const resources: string[] = new Array(mostEvents).fill('');
+  const instants = new Float64Array(maxEvents);
+  const ids = new Float64Array(maxEvents);
+  const kinds: (Step | FaultKind)[] = new Array(maxEvents).fill('published');
+  const resources: string[] = new Array(maxEvents).fill('');
   let count = 0;
   const usage = { publishes: 0, deliveries: 0 };
 
@@ -55,7 +55,7 @@ export function createHistory(time: Time): History {
   };
   return {
     note(kind, messageId, resource) {
-      const index = count % mostEvents;
+      const index = count % maxEvents;
       count += 1;
       instants[index] = time.nowMs();
       ids[index] = Number(messageId);
@@ -68,8 +68,8 @@ export function createHistory(time: Time): History {
     events(messageId) {
       const id = Number(messageId);
       const found: HistoryEvent[] = [];
-      for (let event = Math.max(count - mostEvents, 0); event < count; event++) {
-        const index = event % mostEvents;
+      for (let event = Math.max(count - maxEvents, 0); event < count; event++) {
+        const index = event % maxEvents;
         if (messageId === undefined || ids[index] === id) found.push(eventAt(index));
       }
       return found;

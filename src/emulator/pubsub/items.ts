@@ -93,25 +93,25 @@ export function createItems({
   let cancelSweep: (() => void) | undefined;
 
   const keyOf = ({ serial }: Item) => String(serial).padStart(16, '0');
-  const keeps = journal !== noJournal;
-  const note = (item: Item) => {
+  const isPersistent = journal !== noJournal;
+  const persist = (item: Item) => {
     const { message, failures, acked } = item;
-    if (keeps) journal.put(kind, keyOf(item), { message, failures, acked } satisfies Saved);
+    if (isPersistent) journal.put(kind, keyOf(item), { message, failures, acked } satisfies Saved);
   };
   const forget = (item: Item) => {
-    if (keeps) journal.delete(kind, keyOf(item));
+    if (isPersistent) journal.delete(kind, keyOf(item));
   };
 
-  const endOf = ({ message }: Item) => msOf(message.publishTime) + retentionMs();
+  const expiresAtMsOf = ({ message }: Item) => msOf(message.publishTime) + retentionMs();
   /** One timer serves all items, because they expire in publish order. */
   const arm = () => {
     const [oldest] = items.values();
-    cancelSweep = oldest && time.at(endOf(oldest), sweep);
+    cancelSweep = oldest && time.at(expiresAtMsOf(oldest), sweep);
   };
   const sweep = () => {
     const nowMs = time.nowMs();
     for (const item of items.values()) {
-      if (endOf(item) > nowMs) break;
+      if (expiresAtMsOf(item) > nowMs) break;
       expire(item);
     }
     arm();
@@ -146,7 +146,7 @@ export function createItems({
     items.add(serial, item);
     if (acked) retained.add(item);
     else size += 1;
-    cancelSweep ??= time.at(endOf(item), sweep);
+    cancelSweep ??= time.at(expiresAtMsOf(item), sweep);
     return item;
   };
 
@@ -158,25 +158,25 @@ export function createItems({
   return {
     add(message, { failures = 0, acked = false } = {}) {
       const item = store(++serials, message, failures, acked);
-      note(item);
+      persist(item);
       return item;
     },
     failed(item) {
       item.failures += 1;
-      note(item);
+      persist(item);
     },
     acked(item) {
       item.acked = true;
       size -= 1;
       // After a restart, delivery resumes at the first unacked message and redelivers no acked
       // message. An acked message is therefore persisted only if it is retained.
-      if (retainsAcked()) note(item);
+      if (retainsAcked()) persist(item);
       else forget(item);
     },
     revived(item) {
       item.acked = false;
       size += 1;
-      note(item);
+      persist(item);
     },
     release,
     remove,

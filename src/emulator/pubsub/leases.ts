@@ -20,29 +20,29 @@ type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
  */
 export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
   const byAckId = churnMap<string, Lease>();
-  const dues = new Map<number, Due>();
+  const leasesByDeadline = new Map<number, Due>();
 
-  const runOut = (untilMs: number) => {
-    const due = dues.get(untilMs);
-    dues.delete(untilMs);
+  const expireLeasesAt = (untilMs: number) => {
+    const due = leasesByDeadline.get(untilMs);
+    leasesByDeadline.delete(untilMs);
     // Expiring a lease may end other leases of its ordering key, so skip ended leases.
     if (due) for (const lease of due.leases) if (byAckId.get(lease.ackId) === lease) expired(lease);
   };
   const schedule = (lease: Lease) => {
     const { untilMs } = lease;
-    const due = dues.get(untilMs) ?? {
+    const due = leasesByDeadline.get(untilMs) ?? {
       leases: new Set(),
-      cancel: time.at(untilMs, () => runOut(untilMs)),
+      cancel: time.at(untilMs, () => expireLeasesAt(untilMs)),
     };
-    dues.set(untilMs, due);
+    leasesByDeadline.set(untilMs, due);
     due.leases.add(lease);
   };
   const unschedule = (lease: Lease) => {
-    const due = dues.get(lease.untilMs);
+    const due = leasesByDeadline.get(lease.untilMs);
     due?.leases.delete(lease);
     if (due?.leases.size !== 0) return;
     due.cancel();
-    dues.delete(lease.untilMs);
+    leasesByDeadline.delete(lease.untilMs);
   };
   return {
     start(ackId, item, consumer) {

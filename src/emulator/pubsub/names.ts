@@ -45,7 +45,7 @@ export const taken = (kind: string, name: string): RpcError =>
 export type Paging = { readonly pageSize: number; readonly pageToken: string };
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };
 
-const mostPerPage = 1_000;
+const maxPageSize = 1_000;
 
 /**
  * Returns one page of a list that is in creation order. The page token is the next page's offset.
@@ -58,7 +58,7 @@ export function page<T>(
   if (pageSize < 0) throw invalidArgument(`page_size is ${pageSize}; it must not be negative`);
   if (!Number.isSafeInteger(from) || from < 0)
     throw invalidArgument(`page_token "${pageToken}" was not issued by this service`);
-  const end = from + (pageSize === 0 ? mostPerPage : Math.min(pageSize, mostPerPage));
+  const end = from + (pageSize === 0 ? maxPageSize : Math.min(pageSize, maxPageSize));
   return { items: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
 }
 

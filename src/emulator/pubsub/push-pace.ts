@@ -16,9 +16,9 @@ export type PushPace = {
 /** The number of concurrent pushes. Each ack adds one, and each nack halves it. */
 const window = { start: 100, least: 50, most: 1_000 } as const;
 
-const nacksBefore = 10;
-const leastPauseMs = 100;
-const mostPauseMs = 60_000;
+const nacksBeforePause = 10;
+const minPauseMs = 100;
+const maxPauseMs = 60_000;
 
 /**
  * The push pace outside production mode. It only stops a dead endpoint from causing a busy loop:
@@ -43,9 +43,9 @@ export function lenientPace(time: Time, wake: () => void, hasRetryPolicy: () => 
       // push, so it does not count.
       if (hasRetryPolicy() || isPaused()) return;
       nacks += 1;
-      if (nacks < nacksBefore) return;
+      if (nacks < nacksBeforePause) return;
       pausedUntilMs =
-        time.nowMs() + Math.min(leastPauseMs * 2 ** (nacks - nacksBefore), mostPauseMs);
+        time.nowMs() + Math.min(minPauseMs * 2 ** (nacks - nacksBeforePause), maxPauseMs);
       cancelWake = time.at(pausedUntilMs, wake);
     },
     stop: () => cancelWake(),

@@ -53,7 +53,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
   const timers = new Map<() => void, () => void>();
 
   const nameOf = ({ message }: Item) => (isOrdered ? message.orderingKey : '');
-  const note = (name: string, key: OrderedKey) => {
+  const updateReadiness = (name: string, key: OrderedKey) => {
     if (key.isReady()) readyKeys.add(name);
     else readyKeys.delete(name);
     if (key.isEmpty()) keys.delete(name);
@@ -73,7 +73,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
     later(delayMs, () => {
       key.resume();
       // If the key ran empty during the delay, the map may now hold a new object for that name.
-      if (keys.get(name) === key) note(name, key);
+      if (keys.get(name) === key) updateReadiness(name, key);
     });
   };
   const append = (item: Item, delayMs: number) => {
@@ -89,13 +89,13 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       keys.set(name, key);
       key.add(item);
       hold(name, key, delayMs);
-      note(name, key);
+      updateReadiness(name, key);
     },
     offer(keyBatch, admit) {
       for (const name of readyKeys) {
         const key = keys.get(name);
         const taken = key?.takeBatch(keyBatch, admit);
-        if (key) note(name, key);
+        if (key) updateReadiness(name, key);
         // If the key is still ready, the consumer is full. Otherwise its messages have expired.
         if (taken === 0 && readyKeys.has(name)) break;
       }
@@ -106,7 +106,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       const key = keys.get(name);
       if (!key) return [item];
       const over = key.endBatch();
-      note(name, key);
+      updateReadiness(name, key);
       return over;
     },
     dropped(item) {
@@ -119,7 +119,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
         return [];
       }
       const over = key.dropped(item);
-      note(name, key);
+      updateReadiness(name, key);
       return over;
     },
     returned(item, delayMs) {
@@ -132,7 +132,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       const back = key.failed(item);
       const over = key.endBatch();
       hold(name, key, delayMs);
-      note(name, key);
+      updateReadiness(name, key);
       return { back, over };
     },
     hasReady() {

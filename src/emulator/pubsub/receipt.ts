@@ -1,12 +1,12 @@
 import type { Http2Session } from 'node:http2';
 import { realTime } from '../core/time.ts';
 
-const machine = realTime();
+const systemTime = realTime();
 
 /**
  * Limits the wait, so that a client that is blocked or paused in a debugger does not delay others.
  */
-const patienceMs = 100;
+const pingTimeoutMs = 100;
 
 /**
  * Resolves once the client has read everything sent so far, which its reply to an HTTP/2 PING
@@ -15,7 +15,7 @@ const patienceMs = 100;
 export function receipt(connection: Http2Session): Promise<void> | undefined {
   if (connection.destroyed) return undefined;
   return new Promise((resolve) => {
-    const cancel = machine.after(patienceMs, resolve);
+    const cancel = systemTime.after(pingTimeoutMs, resolve);
     connection.ping(() => {
       cancel();
       resolve();

@@ -5,17 +5,17 @@ import { invalidArgument } from '../core/grpc.ts';
 
 export type Definition = { readonly type: string; readonly definition: string };
 
-const mostBytes = 300 * 1_024;
+const maxDefinitionBytes = 300 * 1_024;
 
 /** @throws INVALID_ARGUMENT */
 export function checkDefinition(schema: Definition | null | undefined): Definition {
   if (!schema) throw invalidArgument('schema is missing');
   const bytes = Buffer.byteLength(schema.definition);
-  if (bytes > mostBytes)
+  if (bytes > maxDefinitionBytes)
     throw invalidArgument(
-      `the schema definition takes ${bytes} bytes; at most ${mostBytes} are allowed`,
+      `the schema definition takes ${bytes} bytes; at most ${maxDefinitionBytes} are allowed`,
     );
-  const reason = reasonsFor(schema).definition(schema);
+  const reason = checksFor(schema).definition(schema);
   if (reason !== undefined)
     throw invalidArgument(`the schema definition is not valid ${schema.type}: ${reason}`);
   return schema;
@@ -25,7 +25,7 @@ export function checkDefinition(schema: Definition | null | undefined): Definiti
 export function checkCompatible(before: Definition, next: Definition): void {
   const reason =
     before.type === next.type
-      ? reasonsFor(next).revision(before, next)
+      ? checksFor(next).revision(before, next)
       : `it is ${next.type}, not ${before.type}`;
   if (reason !== undefined)
     throw invalidArgument(`the revision is incompatible with the one before: ${reason}`);
@@ -47,7 +47,7 @@ export function firstFitting<Schema extends Definition>(
 ): Schema {
   let first: string | undefined;
   for (const schema of schemas) {
-    const reason = reasonsFor(schema).message(schema, encoding, data);
+    const reason = checksFor(schema).message(schema, encoding, data);
     if (reason === undefined) return schema;
     first ??= reason;
   }
@@ -58,7 +58,7 @@ export function firstFitting<Schema extends Definition>(
  * The checks of one schema language. Each returns the reason for a rejection, or undefined. A
  * definition is parsed once, on first use.
  */
-function reasonsOf<Parsed>(language: Language<Parsed>) {
+function createChecks<Parsed>(language: Language<Parsed>) {
   const known = new WeakMap<Definition, Parsed>();
   const parsed = (schema: Definition) => {
     const type = known.get(schema) ?? language.parse(schema.definition);
@@ -75,11 +75,11 @@ function reasonsOf<Parsed>(language: Language<Parsed>) {
 }
 
 const languages = new Map([
-  ['AVRO', reasonsOf(avro)],
-  ['PROTOCOL_BUFFER', reasonsOf(protocolBuffers)],
+  ['AVRO', createChecks(avro)],
+  ['PROTOCOL_BUFFER', createChecks(protocolBuffers)],
 ]);
 
-function reasonsFor({ type }: Definition) {
+function checksFor({ type }: Definition) {
   const reasons = languages.get(type);
   if (!reasons)
     throw invalidArgument(`the schema type is ${type}; it must be AVRO or PROTOCOL_BUFFER`);

@@ -106,7 +106,7 @@ export function createSubscription(
   });
 
   let stopPush: (() => void) | undefined;
-  const follow = () => {
+  const updatePush = () => {
     const pushes = Boolean(current.pushConfig?.pushEndpoint) && !current.detached;
     if (pushes === (stopPush !== undefined)) return;
     stopPush?.();
@@ -118,7 +118,7 @@ export function createSubscription(
   const checkAttached = () => {
     if (current.detached) throw detachedError();
   };
-  follow();
+  updatePush();
   return {
     backlog,
     calls,
@@ -131,7 +131,7 @@ export function createSubscription(
     },
     change(next) {
       current = next;
-      follow();
+      updatePush();
       idle.follow();
       backlog.follow();
       if (stopPush) endCalls(failedPrecondition('the subscription pushes its messages now'));

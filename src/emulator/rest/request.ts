@@ -10,7 +10,7 @@ import { invalidArgument } from '../core/grpc.ts';
 import type { Route } from './routes.ts';
 
 /** Query parameters that all Google APIs accept, and that are not request fields. */
-const ofEveryApi =
+const systemParameters =
   /^(\$.*|alt|prettyPrint|key|access_token|oauth_token|quotaUser|fields|callback)$/;
 
 export type Given = {
@@ -34,15 +34,15 @@ function combine(type: Type, route: Route, { body, query, named }: Given): Field
       ? {}
       : messageIn(type, '', route.body === '*' ? body : { [route.body]: body });
   for (const [path, text] of query) {
-    if (ofEveryApi.test(path)) continue;
-    const { holder, field } = placeOf(type, request, path);
+    if (systemParameters.test(path)) continue;
+    const { holder, field } = resolveField(type, request, path);
     if (field.map) throw invalidArgument(`${path} is a map, which no query can hold`);
     const value = valueIn(field, path, text);
     holder[field.name] = field.repeated ? [holder[field.name] ?? [], value].flat() : value;
   }
   // A resource name in the path overrides a name in the body.
   for (const [path, name] of named) {
-    const { holder, field } = placeOf(type, request, path);
+    const { holder, field } = resolveField(type, request, path);
     holder[field.name] = name;
   }
   return request;
@@ -52,7 +52,7 @@ function combine(type: Type, route: Route, { body, query, named }: Given): Field
  * Resolves a path such as `document.name` to the field and its parent message, creating missing
  * parents.
  */
-function placeOf(
+function resolveField(
   type: Type,
   holder: Fields,
   path: string,
@@ -63,5 +63,5 @@ function placeOf(
   if (field.repeated || field.map || !(field.resolvedType instanceof protobuf.Type))
     throw invalidArgument(`the query names ${path}, and ${name} is not a single message`);
   holder[field.name] ??= {};
-  return placeOf(field.resolvedType, holder[field.name] as Fields, inner.join('.'));
+  return resolveField(field.resolvedType, holder[field.name] as Fields, inner.join('.'));
 }

@@ -98,7 +98,7 @@ export function serveRest(
       query: new URLSearchParams(url.slice(path.length)),
     });
     // Encode and decode the request and the responses, so that they are exactly as over gRPC.
-    const answers = await called(
+    const answers = await callHandler(
       route.handle,
       requestDeserialize(Buffer.from(requestType.encode(asked).finish())),
       response,
@@ -142,7 +142,7 @@ function parseBody(bytes: Buffer): unknown {
  * Calls a handler with a minimal stand-in for a gRPC call. A client disconnect cancels the call, so
  * that a waiting pull does not lease a message that nobody receives.
  */
-function called(
+function callHandler(
   handle: Handler,
   request: object,
   response: ServerResponse,

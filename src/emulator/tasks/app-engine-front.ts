@@ -3,7 +3,7 @@ import { createServer, type IncomingMessage, request, type ServerResponse } from
 export type AppEngineFront = { readonly url: string; close(): Promise<void> };
 
 /** Headers that are not forwarded: those that only App Engine may set, and hop-by-hop headers. */
-const notFromOutside = /^(x-appengine-.*|x-google-.*|connection|keep-alive|upgrade)$/i;
+const strippedHeaders = /^(x-appengine-.*|x-google-.*|connection|keep-alive|upgrade)$/i;
 
 /**
  * Emulates the public front end of an App Engine app on loopback: a proxy that strips the headers
@@ -35,12 +35,20 @@ function forward(incoming: IncomingMessage, answer: ServerResponse, target: stri
   const { hostname, port } = new URL(target);
   const { method, url, rawHeaders } = incoming;
   const outgoing = request(
-    { hostname, port, method, path: url, headers: kept(rawHeaders), setHost: false, agent: false },
+    {
+      hostname,
+      port,
+      method,
+      path: url,
+      headers: forwardedHeaders(rawHeaders),
+      setHost: false,
+      agent: false,
+    },
     (response) => {
       answer.writeHead(
         response.statusCode ?? 502,
         response.statusMessage,
-        kept(response.rawHeaders),
+        forwardedHeaders(response.rawHeaders),
       );
       response.pipe(answer);
       response.on('error', () => answer.destroy());
@@ -58,9 +66,9 @@ function forward(incoming: IncomingMessage, answer: ServerResponse, target: stri
 }
 
 /** Filters raw headers, which preserves the case of names and keeps repeated headers separate. */
-function kept(rawHeaders: readonly string[]): string[] {
+function forwardedHeaders(rawHeaders: readonly string[]): string[] {
   const pairs = rawHeaders.flatMap((name, index) =>
     index % 2 === 0 ? [[name, rawHeaders[index + 1] ?? '']] : [],
   );
-  return pairs.filter(([name = '']) => !notFromOutside.test(name)).flat();
+  return pairs.filter(([name = '']) => !strippedHeaders.test(name)).flat();
 }

@@ -132,8 +132,11 @@ export function redirected(
   const url = new URL(location, request.url);
   if (!/^https?:$/.test(url.protocol)) return undefined;
   const { authorization, ...headers } = request.headers;
-  const staysHome = url.origin === new URL(request.url).origin;
-  const kept = { ...headers, ...(staysHome && authorization !== undefined && { authorization }) };
+  const isSameOrigin = url.origin === new URL(request.url).origin;
+  const kept = {
+    ...headers,
+    ...(isSameOrigin && authorization !== undefined && { authorization }),
+  };
   const turnsToGet =
     code === 303 ? request.method !== 'HEAD' : code < 303 && request.method === 'POST';
   if (!turnsToGet) return { ...request, url: url.href, headers: kept };

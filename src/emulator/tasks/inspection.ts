@@ -39,7 +39,7 @@ export type Inspection = {
 };
 
 /** Below this page size, insertion into a bounded list replaces a full sort. */
-const longPart = 1_000;
+const minLimitForFullSort = 1_000;
 
 export function inspect(queues: Queues): Inspection {
   const list = () =>
@@ -54,10 +54,12 @@ export function inspect(queues: Queues): Inspection {
       for (const each of queue === undefined ? queues.all() : [queues.find(queue)])
         for (const task of each.tasks()) {
           if (after && byDue(task, after) <= 0) continue;
-          if (limit < longPart) insertSorted(found, task, limit, byDue);
+          if (limit < minLimitForFullSort) insertSorted(found, task, limit, byDue);
           else found.push(task);
         }
-      return (limit < longPart ? found : found.sort(byDue).slice(0, limit)).map(pendingTask);
+      return (limit < minLimitForFullSort ? found : found.sort(byDue).slice(0, limit)).map(
+        pendingTask,
+      );
     },
     flow: (queue) => queues.find(queue).flow(),
     dispatching: () => list().reduce((sum, { dispatching }) => sum + dispatching, 0),

@@ -103,8 +103,8 @@ function checkTarget(
         httpMethod,
         headers,
         body,
-        oidcToken: shared(oidcToken),
-        oauthToken: shared(oauthToken),
+        oidcToken: intern(oidcToken),
+        oauthToken: intern(oauthToken),
       },
     };
   }
@@ -128,13 +128,13 @@ function checkTarget(
     appEngineLimits,
     dropped,
   );
-  const appEngineRouting = routed(
+  const appEngineRouting = withHost(
     queueRouting ?? appEngineHttpRequest.appEngineRouting,
     queue.project,
   );
   return {
     appEngineHttpRequest: {
-      relativeUri: shared(relativeUri),
+      relativeUri: intern(relativeUri),
       httpMethod,
       headers,
       body,
@@ -179,7 +179,7 @@ function checkPayload(
     throw invalidArgument(`Task size too large: ${bytes} bytes, the limit is ${limits.bytes}`);
   return {
     httpMethod,
-    headers: shared(Object.fromEntries(kept)),
+    headers: intern(Object.fromEntries(kept)),
     body: payload.body.toString('latin1'),
   };
 }
@@ -199,29 +199,29 @@ function checkHeader(name: string, value: string): void {
  * Adds the host that App Engine would route to. The emulator only reports this host, and does not
  * dispatch to it.
  */
-function routed(routing: Routing | null, project: string): Routing {
+function withHost(routing: Routing | null, project: string): Routing {
   const { service = '', version = '', instance = '' } = routing ?? {};
   const host = [instance, version, service, `${project}.appspot.com`]
     .filter((part) => part !== '')
     .join('.');
-  return shared({ service, version, instance, host });
+  return intern({ service, version, instance, host });
 }
 
-const mostShared = 1_000;
+const maxInternedValues = 1_000;
 /** Longer values are not interned, because they rarely repeat. */
-const longestShared = 1_000;
-const sharedValues = new Map<string, unknown>();
+const maxInternedLength = 1_000;
+const internedValues = new Map<string, unknown>();
 
 /**
  * Interns a value. A client's tasks usually have the same headers, path and routing, so they can
  * share one copy.
  */
-function shared<Value>(value: Value): Value {
+function intern<Value>(value: Value): Value {
   const text = JSON.stringify(value);
-  if (text.length > longestShared) return value;
-  if (!sharedValues.has(text)) {
-    if (sharedValues.size >= mostShared) sharedValues.clear();
-    sharedValues.set(text, value);
+  if (text.length > maxInternedLength) return value;
+  if (!internedValues.has(text)) {
+    if (internedValues.size >= maxInternedValues) internedValues.clear();
+    internedValues.set(text, value);
   }
-  return sharedValues.get(text) as Value;
+  return internedValues.get(text) as Value;
 }

@@ -26,7 +26,7 @@ const taskLifeMs = 31 * 86_400_000;
  * Caps the exponent. Any positive back-off has reached its maximum by then, and a back-off of 0 is
  * not multiplied by Infinity.
  */
-const mostDoublings = 1_000;
+const maxExponent = 1_000;
 
 /**
  * The delay before a retry (the first is 1). It doubles `maxDoublings` times, and then grows
@@ -36,7 +36,7 @@ export function backoffMs(
   retry: number,
   { minBackoffMs, maxBackoffMs, maxDoublings }: RetryPolicy,
 ): number {
-  const doublings = Math.min(retry - 1, maxDoublings, mostDoublings);
+  const doublings = Math.min(retry - 1, maxDoublings, maxExponent);
   const steps = Math.max(retry - maxDoublings, 1);
   return Math.min(minBackoffMs * 2 ** doublings * steps, maxBackoffMs);
 }

@@ -21,7 +21,7 @@ type Attempt = { current?: http.ClientRequest; over?: DispatchResult };
  * connection would count as a failed attempt.
  */
 const idleMs = 1_000;
-const mostRedirects = 10;
+const maxRedirects = 10;
 
 /** Uses `node:http`, because `fetch` takes three times as long and hides 1xx responses. */
 export function createSender({ time, identity }: { time: Time; identity: Identity }): Sender {
@@ -62,7 +62,7 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
     let current = await authorized(request);
     for (let redirects = 0; ; redirects++) {
       const outcome = await exchange(current, attempt);
-      const next = redirects < mostRedirects ? redirected(current, outcome) : undefined;
+      const next = redirects < maxRedirects ? redirected(current, outcome) : undefined;
       if (!next || attempt.over) return attempt.over ?? outcome;
       current = next;
     }

@@ -104,14 +104,14 @@ export function createTasksEmulator({
 }
 
 /** RPC deadlines use the system clock, even under manual time. */
-const machine = realTime();
+const systemTime = realTime();
 
 /**
  * Rejects an RPC deadline that is too far ahead, as the service does, so that the mistake shows
  * before production.
  */
 function checkRpcDeadline(deadline: Date | number): void {
-  const leftMs = Number(deadline) - machine.nowMs();
+  const leftMs = Number(deadline) - systemTime.nowMs();
   if (Number.isFinite(leftMs) && leftMs > longestRpcMs) {
     throw invalidArgument(
       `The request deadline is ${Math.ceil(leftMs)} ms ahead; it must be no more than ${longestRpcMs} ms.`,

@@ -7,13 +7,13 @@ export type Batches = {
   close(): void;
 };
 
-const leastBatch = 8;
+const minBatchSize = 8;
 
 /**
  * Node needs three turns of the event loop for a response: to send the body, to ask for the
  * trailers, and to send the trailers.
  */
-const turnsToLeave = 3;
+const turnsPerResponse = 3;
 
 /**
  * Handles a burst of calls in batches, and sends each batch's responses before the next batch runs,
@@ -31,14 +31,14 @@ export function createBatches(): Batches {
   const next = (): void => {
     // A long queue uses larger batches, because each batch costs socket writes and, with a data
     // folder, a commit.
-    handled = Math.min(waiting.length, Math.max(leastBatch, waiting.length >> 2));
-    if (handled > 0) afterTurns(turnsToLeave, next);
+    handled = Math.min(waiting.length, Math.max(minBatchSize, waiting.length >> 2));
+    if (handled > 0) afterTurns(turnsPerResponse, next);
     for (let count = 0; count < handled; count++) releaseOne();
   };
   return {
     run(handle) {
-      if (handled >= leastBatch) return void waiting.push(handle);
-      if (handled++ === 0) afterTurns(turnsToLeave - 1, next);
+      if (handled >= minBatchSize) return void waiting.push(handle);
+      if (handled++ === 0) afterTurns(turnsPerResponse - 1, next);
       if (waiting.length === 0) return handle();
       waiting.push(handle);
       releaseOne();

@@ -9,11 +9,11 @@ import { prefixBytes } from './frames.ts';
 const writeBytes = 64 * 1024;
 
 /** A body of at least this size gets its own memory instead of a slice of Node's buffer pool. */
-const ownBytes = 4 * 1024;
+const minUnpooledBytes = 4 * 1024;
 
 class BodyWriter extends protobuf.BufferWriter {
   static override alloc = (bytes: number) =>
-    bytes < ownBytes ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes);
+    bytes < minUnpooledBytes ? Buffer.allocUnsafe(bytes) : Buffer.allocUnsafeSlow(bytes);
 
   /**
    * A fast path for safe integers. The seconds of every timestamp are a string, which protobufjs
@@ -52,5 +52,5 @@ export function takeBody(answers: object[], encode: ProtoMethod['responseEncode'
  * which does not shrink.
  */
 export function free(body: Buffer): void {
-  if (body.length >= ownBytes) (body.buffer as ArrayBuffer).transfer(0);
+  if (body.length >= minUnpooledBytes) (body.buffer as ArrayBuffer).transfer(0);
 }

@@ -70,13 +70,13 @@ export class WireCall extends EventEmitter {
    * Starts reading requests. The handler of a request stream runs immediately; any other handler
    * runs once the client has half-closed the call.
    */
-  start(timeout: IncomingHttpHeaders[string], machine: Time): void {
+  start(timeout: IncomingHttpHeaders[string], systemTime: Time): void {
     this.on('error', this.#finish);
     WireCall.#follow(this.#stream, this);
     try {
       if (timeout !== undefined) {
-        this.#deadlineAtMs = machine.nowMs() + timeoutMsOf(String(timeout));
-        this.#cancelDeadline = machine.at(this.#deadlineAtMs, () =>
+        this.#deadlineAtMs = systemTime.nowMs() + timeoutMsOf(String(timeout));
+        this.#cancelDeadline = systemTime.at(this.#deadlineAtMs, () =>
           this.#fail(new RpcError(status.DEADLINE_EXCEEDED, 'Deadline exceeded')),
         );
       }

@@ -26,7 +26,7 @@ const pubsubSettings = { maxConcurrentStreams: 100 };
  * other calls. Ordinary clients reach that limit: the Python client cancels each document read once
  * it has the response.
  */
-const anyCancels = { streamResetBurst: 1e9, streamResetRate: 1e9 };
+const unlimitedResets = { streamResetBurst: 1e9, streamResetRate: 1e9 };
 
 /** A gRPC server built directly on Node's HTTP/2, which handles flow control and pings. */
 export function serveGrpc(register: (server: Registry) => void): GrpcServer {
@@ -41,7 +41,7 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
     },
   });
   // Deadlines use the system clock, even under manual time.
-  const machine = realTime();
+  const systemTime = realTime();
   const batches = createBatches();
   const settings = methods.has('/google.pubsub.v1.Subscriber/StreamingPull') ? pubsubSettings : {};
   // By default, Node rejects new calls while 10 MB of responses are queued on a connection, and
@@ -49,7 +49,7 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
   const server = createServer({
     maxSessionMemory: Number.MAX_SAFE_INTEGER,
     maxOutstandingPings: 100,
-    ...anyCancels,
+    ...unlimitedResets,
     settings,
   });
   server.on('stream', (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => {
@@ -60,13 +60,13 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
     if (!headers['content-type']?.startsWith('application/grpc'))
       stream.respond({ ':status': 415 }, { endStream: true });
     else if (!method) refuse(stream, wireError(path, unimplemented(`${path} on this port`)));
-    else new WireCall(stream, headers, method, batches).start(headers['grpc-timeout'], machine);
+    else new WireCall(stream, headers, method, batches).start(headers['grpc-timeout'], systemTime);
   });
   return {
     take: (socket) => void server.emit('connection', socket),
     close() {
       batches.close();
-      machine.close();
+      systemTime.close();
     },
   };
 }
