@@ -19,11 +19,11 @@ const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const anyPorts = ['--pubsub-port', '0', '--firestore-port', '0', '--tasks-port', '0', '--json'];
 const command = { script: here('../../src/cli/main.ts'), args: ['emulator', ...anyPorts] };
 const everyControl = ['writing before the answer', 'writing deletions'];
-/** Each control fails at every kill. */
+/** One kill is enough, because each control run (without a protection) fails at every kill. */
 const controlKills = 1;
 /**
- * The kill comes once every service has confirmed a number of operations in this range. The load
- * goes on until then.
+ * The emulator is killed once every service has confirmed a number of operations in this range. The
+ * load continues until then.
  */
 const fewestOperations = 100;
 const mostOperations = 500;
@@ -32,8 +32,8 @@ type Program = { readonly script: string; readonly args: readonly string[] };
 type Totals = { confirmed: number; lost: number; repeated: number };
 
 /**
- * Our emulator with a data folder under load, killed as by `kill -9` at moments of the seed, and
- * started again on the same folder; `--controls none` leaves out the runs without a protection.
+ * Puts the emulator under load, kills it with SIGKILL at seeded random moments, and restarts it on
+ * the same data folder. `--controls none` skips the control runs, which lack a protection.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({
@@ -83,7 +83,7 @@ export const crashTest: CrashTest = async (args) => {
   };
 };
 
-/** Each promise with its sum over all kills. */
+/** Kills and restarts the program repeatedly. Returns each guarantee's totals over all kills. */
 async function killed(
   program: Program,
   kills: number,

@@ -53,8 +53,8 @@ test('the clients of deployables replace a silent connection', async () => {
     await Promise.all([db.terminate(), pubsub.close()]);
   });
 
-  // A Redis store writes to a silent connection for 6 s more, and only then does the socket's idle
-  // time begin.
+  // A Redis store keeps writing to a silent connection for 6 s. The socket's idle timeout starts
+  // only after that.
   const idleMs = 8_000;
   expect(single).toHaveProperty('options.socket.socketTimeout', idleMs);
   expect(cluster).toHaveProperty('_options.defaults.socket.socketTimeout', idleMs);

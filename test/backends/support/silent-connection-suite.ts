@@ -25,7 +25,7 @@ type Open = { readonly store: RecordStore<Note>; close(): unknown };
 
 const ways = {} as Record<Service, Network>;
 
-/** Starts the services for the tests of a file, each behind a network that can fall silent. */
+/** Starts the services for a test file, each behind a proxy that can silently drop traffic. */
 export async function behindNetworks(
   services: readonly Service[],
 ): Promise<Readonly<Record<Service, Network>>> {
@@ -51,7 +51,7 @@ export async function behindNetworks(
   return ways;
 }
 
-/** What takes seconds by default. */
+/** Short ping, timeout and reconnect intervals. The defaults take seconds. */
 const soon = { pingInterval: 100, socket: { socketTimeout: 300, reconnectStrategy: 20 } };
 export const url = (service: Service) => `redis://127.0.0.1:${ways[service].port}`;
 async function ofRedis(
@@ -83,7 +83,10 @@ const untilAnswered = (ask: () => Promise<unknown>) =>
     )
     .toBe(true);
 
-/** Asks every few ms, whether or not the last one was answered. */
+/**
+ * Silences the connection, and sends a request every few ms until the client gets responses again.
+ * A request does not wait for the previous response.
+ */
 export async function isAnsweredAgain(
   ask: () => Promise<unknown>,
   service: Service,
@@ -167,8 +170,8 @@ export function silentConnectionSuite(names: readonly (keyof typeof clients)[]):
       const { store, close } = await open();
       await untilAnswered(() => store.get('c~k'));
       ways[service].silence();
-      // Refusals that never yield to the event loop would block the test's own timeout too. At 50
-      // ms each, this many are a hang.
+      // Rejections that never yield to the event loop would also block the test's timeout. At 50 ms
+      // each, this number of rejections counts as a hang.
       const mostRefusals = hangMs / 50;
       let refusals = 0;
       const refused = () =>

@@ -25,7 +25,7 @@ import { batchTransactionsContract } from '../../support/databases/contracts/bat
 import { deadLetterStoreContract } from '../../support/databases/contracts/dead-letter-store.ts';
 import { delayTransactionsContract } from '../../support/databases/contracts/delay-transactions.ts';
 
-/** An empty store, and a write of the user's own for its transactions. */
+/** An empty store, and a function that makes an application write in the store's transactions. */
 export type StoreUnderTest<Transaction> = {
   readonly store: Store<Transaction>;
   readonly write: (transaction: Transaction, id: string) => unknown;

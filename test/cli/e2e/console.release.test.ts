@@ -25,7 +25,7 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.close());
 
-/** The built command; resolves to the process and its first line. */
+/** Starts the built `console` command. Resolves to the process and its first line of output. */
 async function start(args: readonly string[], env: Readonly<Record<string, string>> = {}) {
   const project = env.GOOGLE_CLOUD_PROJECT ?? newProjectId();
   const child = spawn(
@@ -39,7 +39,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
         NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
         GOOGLE_CLOUD_PROJECT: project,
         ...databaseEnvironment(project),
-        // Without it, a database that has no schema yet would not be used.
+        // Without `STORE`, the console would not use a database that has no schema yet.
         ...(onPostgres && { STORE: 'postgres' }),
         ...emulator.env,
         ...env,
@@ -85,7 +85,7 @@ test('the overview shows the project, its problems and working links to the othe
   expect(await page.locator('#foot > span').getAttribute('title')).toMatch(
     onPostgres ? /^\d+ rows read$/ : /^\d+ documents read$/,
   );
-  // Its style and its script have come too.
+  // The stylesheet and the script have loaded too.
   expect(await page.locator('header').evaluate((header) => getComputedStyle(header).display)).toBe(
     'flex',
   );
@@ -109,7 +109,7 @@ test('the overview shows the project, its problems and working links to the othe
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });
 
-// It waits until the clients have given up.
+// This test is slow, because it waits for the database clients to time out.
 test('console starts without a reachable database, and pages report the outage with 503', async () => {
   const network = await openNetwork();
   onTestFinished(() => network.close());

@@ -38,8 +38,8 @@ let appEngine: ChildProcess;
 let final: Inbox;
 
 beforeAll(async () => {
-  // What the services hold is due five hours before the clock of App Engine says so: so late is
-  // each message.
+  // The emulator's clock is five hours behind App Engine's, so every message appears to be released
+  // five hours late.
   time = manualTime(Date.now() - 300 * minute);
   const port = String(await freePort());
   emulator = await startBackend({ time, appEngineUrl: `http://127.0.0.1:${port}` });
@@ -83,7 +83,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** The command in this process, which is quicker: its exit code, and each line. */
+/** Runs `delay` in this process, which is faster. Returns the exit code and the output lines. */
 async function printed(args: readonly string[], more: Record<string, string> = {}) {
   const lines: string[] = [];
   const code = await runCli(
@@ -94,13 +94,13 @@ async function printed(args: readonly string[], more: Record<string, string> = {
   return [code, ...lines] as const;
 }
 
-/** Its exit code, and the object of each line of JSON. */
+/** Runs `delay --json`. Returns the exit code and the parsed output lines. */
 async function told(args: readonly string[], more: Record<string, string> = {}) {
   const [code, ...lines] = await printed([...args, '--json'], more);
   return [code, ...lines.map((line) => JSON.parse(line).delay)] as const;
 }
 
-/** Under the id, due so many minutes later by the clock of the services. */
+/** Schedules a message under `id`, due in `inMinutes` by the emulator's clock. */
 async function schedule(id: string, queue: string, inMinutes = 10): Promise<number> {
   const delays = createDelays({
     ledger: firestoreDelayLedger(db, system.clock),
@@ -118,11 +118,11 @@ async function schedule(id: string, queue: string, inMinutes = 10): Promise<numb
   return dueAtMs;
 }
 
-/** What has come, each message as often as it did, once there are so many. */
+/** Waits for this number of messages, and returns all received bodies, including duplicates. */
 async function come(messages: number): Promise<string[]> {
   await final.count(messages);
-  // An advance does not wait for a slow release, which would otherwise go on while the test moves
-  // time again.
+  // Advancing the clock does not wait for a slow release, which could otherwise still be running
+  // when the test advances the clock again.
   await expect.poll(() => emulator.tasks.dispatching()).toBe(0);
   await emulator.untilEmpty(projectId, 'final-test');
   return final.messages.map(({ data }) => data.toString());

@@ -64,12 +64,12 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** The built command, which `npx pubsub-toolkit` takes a second to find. */
+/** Runs the built CLI directly, because `npx pubsub-toolkit` takes a second to find it. */
 const built = 'node dist/src/cli/main.js';
 
 /**
- * A line in a shell that has the variables: its exit code, and what it prints. Bash reads `.bashrc`
- * where its input is a socket, as it is here.
+ * Runs a shell command with the test's environment, and returns its exit code and output. Without
+ * `--norc`, Bash would read `.bashrc`, because its input is a socket here.
  */
 async function shell(line: string, more: Record<string, string> = {}) {
   return promisify(execFile)('bash', ['--norc', '-c', line], {
@@ -85,7 +85,7 @@ async function shell(line: string, more: Record<string, string> = {}) {
   );
 }
 
-/** The command in this process, which is quicker. */
+/** Runs `doctor --json` in this process, which is faster than spawning it. */
 async function doctor(
   more: Record<string, string>,
   ...args: string[]
@@ -100,8 +100,8 @@ async function doctor(
 }
 
 /**
- * Doctor finds these things, the command of each is run as it stands, and doctor finds nothing
- * more.
+ * Expects `doctor` to report these findings, runs each suggested command verbatim, and then expects
+ * no findings.
  */
 async function withWorkarounds(
   things: readonly string[],
@@ -290,7 +290,7 @@ test('the suggested commands unblock streams that need a relay, sweep, resume, r
   expect(handled).toEqual(['remade', 'forgotten']);
 });
 
-// test/backends/postgres/e2e/commands.release.test.ts has a Postgres that gives none.
+// test/backends/postgres/e2e/commands.release.test.ts covers a Postgres that does not respond.
 if (onFirestore)
   test('doctor distinguishes a stopped emulator from an emulator that times out', async () => {
     const busy = createServer(() => {});
@@ -337,7 +337,10 @@ if (onFirestore)
     },
   );
 
-/** An emulator that a line in a shell runs until the test is over: the variables that it prints. */
+/**
+ * Starts an emulator with a shell command, until the test ends. Returns the environment variables
+ * that the emulator prints.
+ */
 async function emulatorBy(line: string): Promise<{ readonly env: Record<string, string> }> {
   const child = spawn('bash', ['-c', line], {
     cwd: root,

@@ -15,7 +15,7 @@ let command: ChildProcess | undefined;
 
 afterEach(() => void command?.kill('SIGKILL'));
 
-/** Resolves to the first `lines` lines of what it prints. */
+/** Starts the `emulator` command, and resolves to the first `lines` lines of its output. */
 function startCommand(lines: number, ...args: string[]): Promise<string[]> {
   const child = spawn(process.execPath, [`${root}dist/src/cli/main.js`, 'emulator', ...args], {
     stdio: ['ignore', 'pipe', 'inherit'],

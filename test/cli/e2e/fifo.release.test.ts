@@ -42,7 +42,7 @@ const environment = {
   ...databaseEnvironment(projectId),
 };
 
-/** The command in this process, which is quicker: its exit code, and what it prints. */
+/** Runs `fifo` in this process, which is faster. Returns the exit code and the output. */
 async function toldWith(
   variables: object,
   args: readonly string[],

@@ -7,9 +7,7 @@ import { expect, test } from 'vitest';
 const root = fileURLToPath(new URL('../../../', import.meta.url));
 const main = 'dist/src/cli/main.js';
 
-/**
- * The command as a process of its own, in an empty environment: its exit code, and what it prints.
- */
+/** Runs the CLI as a child process with a minimal environment. Returns its exit code and output. */
 async function command(
   line: string,
   ...node: string[]

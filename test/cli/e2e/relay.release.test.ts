@@ -46,7 +46,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** Numbered, and left to a relay. */
+/** Numbers the messages in the outbox without publishing them, which leaves them to a relay. */
 async function leave(stream: string, topic: string, ...names: string[]): Promise<void> {
   const { streams } = opened.store;
   const publisher = { publish: () => Promise.reject(new Error('unused')) };
@@ -64,7 +64,7 @@ async function leave(stream: string, topic: string, ...names: string[]): Promise
   );
 }
 
-/** The command as a process of its own, and what it has printed. */
+/** Starts the `relay` command as a child process, and collects its output. */
 function start(
   args: readonly string[],
   more: Readonly<Record<string, string>> = {},
@@ -97,7 +97,7 @@ describe('pubsub-toolkit relay', () => {
     await leave('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
     await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);
-    // The first pass has ended: while it runs it would take the next message too.
+    // Waits for the first pass to end, because a running pass would also publish the next message.
     await vi.waitFor(() => expect(lines).toHaveLength(2), hangMs);
     await leave('s1', 'orders', 'c');
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);

@@ -33,7 +33,9 @@ export const otherWays = ways
   )
   .map(named);
 
-/** Work that a timer starts must not fall into a round, however long the round takes. */
+/**
+ * Long intervals, so that no timer-driven work is counted in a round, however slow the round is.
+ */
 const longTimers = {
   OUTBOX_RELAY_POLL_MS: '600000',
   OUTBOX_HANDOFF_MS: '600000',
@@ -41,15 +43,18 @@ const longTimers = {
 };
 
 /**
- * Bytes follow the length of ids, and the version of Redis. Directives are read by the clock, from
- * `ptk-relays`.
+ * Omits byte counts, which depend on id lengths and the Redis version, and the timer-driven reads
+ * of directives from `ptk-relays`.
  */
 const operations = (counts: Counts = {}) =>
   Object.fromEntries(
     Object.entries(counts).filter(([name]) => !/Bytes|^reads ptk-relays/.test(name)),
   );
 
-/** Sends single messages in this way, and compares the operations with the table of `plan`. */
+/**
+ * Sends single messages through this setup, and compares the counted operations with the recorded
+ * table that `plan` uses.
+ */
 export async function expectRecordedCost(way: Way): Promise<void> {
   const rig = await openRig(
     way,

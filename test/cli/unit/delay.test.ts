@@ -16,7 +16,7 @@ import { invocationOf } from '../../support/data/invocation.ts';
 const project = { GOOGLE_CLOUD_PROJECT: 'p' };
 const queue = 'projects/p/locations/l/queues/q';
 
-/** What the command prints, and its exit code. */
+/** Runs the `delay` command, and returns its exit code and output lines. */
 async function run(...args: string[]): Promise<[number, ...string[]]> {
   const lines: string[] = [];
   const code = await runCli(['delay', ...args], {}, (line: string) => void lines.push(line));

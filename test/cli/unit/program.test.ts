@@ -5,7 +5,7 @@ import { failureOf, UsageError } from '../../../src/cli/command-line/failure.ts'
 import { parseCommandLine, verbFirst } from '../../../src/cli/parser.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 
-/** Every command and verb, by its words. */
+/** Every command and subcommand, with its name as typed on the command line. */
 const all = Object.entries<CommandDefinition>(commands).flatMap(([name, command]) => [
   [name, command] as const,
   ...Object.entries(command.verbs ?? {}).map(([verb, its]) => [`${name} ${verb}`, its] as const),

@@ -5,7 +5,7 @@ import { connections, createSubscription, recorder } from '../../support/setups/
 
 const { connected, connectedAnew, withQueue } = connections();
 
-/** As in the cloud, where nothing is made. */
+/** A connection that creates no missing resources, as on Google Cloud. */
 const strictly = () => connectedAnew({ create: false });
 
 describe('missing resources with create: false', () => {

@@ -46,7 +46,7 @@ describe('a page on another port', () => {
         await submitted(`http://${emulator().pubsub.address}/${route}`, { advanceMs: '1' }),
       ]).toEqual([route, 403]);
     expect(await writes(ptk)).toEqual(before);
-    // Each try is told.
+    // Each refused action is logged.
     expect(lines.map(({ action, outcome }) => [action, outcome])).toEqual(
       actions.map((action) => [action, 'refused']),
     );

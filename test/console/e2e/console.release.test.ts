@@ -14,7 +14,7 @@ const { connectedAnew, emulator } = connections();
 
 const consoleOf = (ptk: Toolkit) => startConsole({ emulator: emulator(), project: ptk.projectId });
 
-/** Looks again until it holds, as a reader would. */
+/** Reloads the page until the check passes. */
 const shows = (page: Page, check: () => Promise<void>) =>
   vi.waitFor(async () => {
     await page.reload();
@@ -116,7 +116,7 @@ describe('a blocked stream', () => {
     ]);
     expect(await page.content()).not.toContain(secret);
 
-    // Who asks for a message behind it finds the same button there.
+    // The page of a message that waits behind the failed message shows the same button.
     await page.goto(`${url}message?key=order-3/5`);
     expect(await page.locator('.why > p, .why > .hint').allInnerTexts()).toEqual([
       expect.stringContaining('parked until sequence number 4 is done.'),
@@ -130,7 +130,7 @@ describe('a blocked stream', () => {
     await page.getByRole('link', { name: 'order-3' }).click();
     await page.getByRole('button', { name: 'Retry message 4' }).click();
     expect(await textOf(page, '.outcome')).toContain('Sequence number 4 will be retried.');
-    // The page refreshes by itself, once the pointer is on no control.
+    // The page refreshes automatically only while the pointer is not over a control.
     await page.mouse.move(0, 0);
     await page.getByText('Every message of the stream is done.').waitFor();
     await page.getByRole('link', { name: 'Overview', exact: true }).click();
@@ -157,7 +157,7 @@ describe('a blocked stream', () => {
     for (const number of range(1, 6)) await publish(number);
     await leaveToRelay(ptk, 'orders', { stream: 'order-17', key: '7', text: '7' });
     for (const number of range(8, 12)) await publish(number);
-    // As a relay leaves what a topic refuses for good.
+    // Marks the entry as dead, as a relay does when the topic rejects a message permanently.
     await storeOf(ptk).change(
       'ptk-outbox',
       { state: 'dead', nextAttemptAt: null },
@@ -176,7 +176,7 @@ describe('a blocked stream', () => {
 
     await page.locator('.why .main').click();
     await page.mouse.move(0, 0);
-    // As two clicks do, where the browser does not give up the first one.
+    // Simulates a double click in which the browser does not cancel the first request.
     await page.locator('.why form').evaluate((form) => {
       const body = new URLSearchParams(
         [...new FormData(form as HTMLFormElement)].map(([name, value]) => [name, String(value)]),

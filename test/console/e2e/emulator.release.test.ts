@@ -10,7 +10,7 @@ const [minuteMs, hourMs, dayMs] = [60_000, 3_600_000, 86_400_000];
 const open = useBrowser();
 const { emulator, connectedAnew } = connections({ time: manualTime(startMs) });
 afterEach(() => emulator().reset());
-// A line for each action.
+// Silences the log line that the console writes for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
 afterAll(() => void vi.restoreAllMocks());
 const consoleUrl = () => `http://${emulator().pubsub.address}/console/`;
@@ -41,7 +41,7 @@ test('the timeline shows delayed messages, and each click advances to the next d
   expect(page.faults).toEqual({ dialogs: [], errors: [], strangers: [] });
 });
 
-/** The page of a stranger: each of its forms is sent by its own button. */
+/** Serves a third-party page with these forms, each with its own submit button. */
 async function strangerWith(
   forms: readonly {
     readonly to: string;

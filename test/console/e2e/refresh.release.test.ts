@@ -20,7 +20,7 @@ async function openStream() {
   });
   const publish = (number: number) => ptk.publish('orders', messageOf(number));
   await publish(1);
-  // Without a relay the second one never comes, and the others wait for it.
+  // No relay runs, so message 2 is never published and later messages are parked.
   await leaveToRelay(ptk, 'orders', messageOf(2));
   await publish(3);
   const { records } = storeOf(ptk);
@@ -28,13 +28,10 @@ async function openStream() {
   return { ...(await openPage(ptk, 'stream?stream=order-17&consumer=billing')), publish };
 }
 
-/**
- * A page in a time that only the test moves, and the requests by which it refreshes, which only the
- * test answers.
- */
+/** Opens a page on a manual clock. Its refresh requests wait until the test lets them continue. */
 async function openPage(ptk: Toolkit, path: string) {
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
-  // Not a page of the console: that would start refreshing by the real clock.
+  // Opens the stylesheet first, because a console page would start refreshing on the real clock.
   const page = await open(`${url}look.css`);
   await page.clock.install({ time: 0 });
   await page.clock.pauseAt(86_400_000);
@@ -47,8 +44,8 @@ async function openPage(ptk: Toolkit, path: string) {
     };
   });
   /**
-   * Counted in the page, so it is exact as soon as the clock has run; `asked` hears of a request
-   * later.
+   * Counts refresh requests inside the page, so the count is exact as soon as the clock has
+   * advanced. `asked` receives each request later.
    */
   const fetches = () => page.evaluate(() => Number(sessionStorage.getItem('fetches')));
   const asked: Route[] = [];
@@ -56,7 +53,7 @@ async function openPage(ptk: Toolkit, path: string) {
     route.request().resourceType() === 'fetch' ? void asked.push(route) : route.continue(),
   );
   await page.goto(url + path);
-  /** Lets the page ask, and answers it. */
+  /** Advances the clock until the page sends a refresh request, and lets that request complete. */
   const refresh = async () => {
     await expect.poll(() => page.clock.runFor(5_000).then(() => asked.length)).toBe(1);
     const answered = page.waitForEvent('requestfinished');

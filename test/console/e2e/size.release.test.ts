@@ -48,7 +48,7 @@ test('no page reads more than 300 documents when every list exceeds its page siz
     firestore,
     Array.from({ length: 45 }, (_, n) => [`ptk-dedup/consumer-${n}~1`, record(n)] as const),
   );
-  // The first request connects the console.
+  // The first request makes the console connect to the database.
   await fetchPage(consoleUrl(projectId));
   const stream = '?consumer=billing&stream=order-0';
   const queries: Readonly<Record<string, readonly string[]>> = {

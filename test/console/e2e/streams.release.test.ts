@@ -11,7 +11,7 @@ import { leaveToRelay } from '../support/console-fixtures.ts';
 const { connected, connectedAnew, emulator } = connections();
 const stream = 'order-17';
 
-/** A consumer whose messages fail as the test says, and the page of its stream. */
+/** Starts a consumer that fails the messages listed in `failing`, and opens its stream's page. */
 async function started(
   fifo: SubscribeOptions['fifo'] = {},
   { relay = true, isDiverted = false } = {},
@@ -44,7 +44,7 @@ async function started(
       page = await pageSaying(address, text);
       expect(page.texts('section', 'why')).toEqual([expect.stringContaining(text)]);
     },
-    /** What the form of a button sends; `press` sends it, however old it is. */
+    /** The fields that a button's form submits. `press` submits them, even if they are stale. */
     formOf: (label: string) => page.formOf(label),
     press,
     click: (label: string) => press(page.formOf(label)),
@@ -86,7 +86,7 @@ test('skip is refused if the missing message has arrived since the page was load
   failing.add('3');
   await publish(3);
   await says('Sequence number 3 failed');
-  // As it was shown before the number came.
+  // The skip form as the page showed it before message 3 arrived.
   const form = { ...formOf('Replay'), action: 'fifo.skip', number: '3', version: '1.0' };
   expect(await press(form)).toContain(
     'Nothing was changed: the stream has changed since the page was loaded.',
@@ -128,7 +128,7 @@ test('Reset moves a blocked stream to its publisher’s recreated counter', asyn
   await says('Every message of the stream is done.');
   await storedIn(ptk, 'streams').clear();
   await storedIn(ptk, 'outbox').clear();
-  // A publisher that knows nothing of the old one.
+  // A new publisher, which has no memory of the deleted counter.
   const anew = await connected({ projectId: ptk.projectId });
   await anew.publish('orders', { stream, key: 'again', text: 'again' });
   await says('counter was recreated');
@@ -145,7 +145,7 @@ test('Resume returns a diverted stream to its original handler', async () => {
   await ptk.pubsub.createTopic('lane');
   failing.add('2');
   await publish(1, 2, 3);
-  // A click is refused while number 3 is still on its way to the lane.
+  // A click is refused while message 3 is still being diverted to the topic `lane`.
   await ptk.settled();
   await says('diverted to topic lane from sequence number 2 on.');
   await click('Resume the stream');

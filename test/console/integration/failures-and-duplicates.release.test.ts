@@ -100,13 +100,13 @@ describe('a failing message', () => {
 
 describe('duplicate counts', () => {
   let processes = 0;
-  /** A process that writes them down. */
+  /** Simulates a process that counts duplicates and stores the counts. */
   const counting = (store: () => Store<unknown>, log: Log = silentLog) => {
     const clock = countingTimers(time);
     const system: System = { clock, randomId: () => `process-${++processes}`, random: () => 0 };
     const keep: KeepDuplicates = async (hour) => store().duplicates(hour);
     const meter = keptMeter();
-    /** Resolves once its write is answered and the 10 s until the next one have begun. */
+    /** Resolves once the write has completed and the 10 s pause before the next write has begun. */
     const resting = () => expect.poll(clock.pendingTimers).toBe(1);
     return Object.assign(storedDuplicates({ keep, system, log, meter }), { meter, resting });
   };
@@ -122,8 +122,8 @@ describe('duplicate counts', () => {
     await deliver(one, 'k', 'k', 'k');
     await deliver(other, 'k');
     await Promise.all([one.resting(), other.resting()]);
-    // In two steps: within one, the write that begins after 10 s may or may not be answered before
-    // the hour is over.
+    // Advances in two steps. In a single step, the write that begins after 10 s might not complete
+    // before the hour ends.
     await time.advance(10_000);
     await one.resting();
     await time.advance(hour - 10_000);

@@ -20,7 +20,7 @@ const { open, time } = await consoleWorlds();
 const [hour, day] = [60 * minute, 24 * 60 * minute];
 const failing = () => Promise.reject(new TypeError('no such card'));
 
-/** All pages of a list; something happens between each two. */
+/** Reads all pages of a list, and calls `between` after each page. */
 async function pagesOf<Row>(
   read: (after?: string) => Promise<Page<Row>>,
   between: (page: number) => Promise<unknown>,
@@ -40,7 +40,7 @@ describe('delayed messages', () => {
     const { delays, read } = open();
     const schedule = (id: string, inMs: number) =>
       delays().schedule({ key: id, data: 's3cret' }, { id, inMs });
-    // Many are due in the same ms.
+    // Many messages are due in the same millisecond.
     await Promise.all(upTo(120).map((n) => schedule(`d${n}`, hour + Math.floor(n / 40) * minute)));
     const pages = await pagesOf(
       (after) => read(readDelayed, after),

@@ -25,7 +25,7 @@ const second = 1_000;
 const failing = () =>
   Promise.reject(Object.assign(new TypeError(`card ${secret} refused`), { code: 'CARD_REFUSED' }));
 
-/** A world in which messages of stream `s` were published. */
+/** Opens a test setup, and publishes a message with each key to stream `s`. */
 async function published(...keys: readonly string[]) {
   const world = open();
   const { publish, flush } = world.sequencer();
@@ -290,8 +290,8 @@ describe('the history of a message', () => {
     onTestFinished(() => client.destroy());
     const redis = redisSources(client);
     const { consumer, sources } = await published('in-redis', 'fails');
-    // The console's one prefix applies to Firestore too, so the consumer's name keeps this test's
-    // Redis keys apart.
+    // The console's only prefix also applies to Firestore, so a unique consumer name isolates this
+    // test's Redis keys.
     const name = `${newKeyPrefix()}redis.console`;
     const dedup = { store: redis.records, replay: async () => {} };
     await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');

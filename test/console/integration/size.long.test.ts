@@ -25,7 +25,7 @@ test('no page reads more than 300 documents, and none reads more in a database t
   const costs = await readsByPage({ streams: 450, parked: 450, delayed: 450 });
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
-  // Each list is full, or this would tell nothing.
+  // Checks that each list is full. Otherwise the limit on reads would prove nothing.
   expect(costs).toMatchObject({
     'Delayed, two pages': 2 * (onPostgres ? 51 : 52),
     Outbox: onPostgres ? 52 : 53,

@@ -16,7 +16,7 @@ test('no page reads more than 300 documents, however full the database is', asyn
   const costs: Record<string, number> = {};
   for (const [name, page] of Object.entries(pages)) costs[name] = (await read(page)).reads;
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
-  // Each list is full, or this would tell nothing.
+  // Checks that each list is full. Otherwise the limit on reads would prove nothing.
   expect(costs).toMatchObject({ 'Delayed, two pages': 2 * 52, Outbox: 53, 'Outbox, dead': 51 });
   expect(costs.Now).toBeGreaterThan(100);
 }, 600_000);

@@ -12,8 +12,8 @@ const { open, time } = await consoleWorlds();
 const failing = () => Promise.reject(new TypeError('no such card'));
 
 /**
- * A world with numbers 1 to 12 of stream `s`, under keys that are the numbers; those given were
- * never published.
+ * Numbers messages 1 to 12 of stream `s`, each with its number as its key. The numbers in
+ * `unpublished` never reach the topic.
  */
 async function numbered(...unpublished: readonly number[]) {
   const world = open();
@@ -136,7 +136,7 @@ describe('the diagnosis of a stream', () => {
     for (const key of ['a', 'b']) await publish(draft(key));
     await flush();
     const [first] = publisher.published;
-    // As the function does with a message that says when it is due.
+    // Schedules the message as the delay function does when a message has a due time.
     await delays().schedule(
       { key: 'a', data: 'a', attributes: first?.message.attributes ?? {} },
       { id: 'call-17', inMs: minute },

@@ -7,10 +7,10 @@ import { rowVersionsOf } from '../../support/databases/postgres-schemas.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
 
-/** What comes early is parked at once, and a sweep looks each second. */
+/** Options that park early messages immediately, and sweep every second. */
 export const atOnce = { fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } };
 
-/** Written down with a number, and published by nobody before a relay runs. */
+/** Writes a message to the outbox in a transaction. It stays unpublished until a relay runs. */
 export const leaveToRelay = (
   ptk: Toolkit,
   topic: string,
@@ -20,17 +20,14 @@ export const leaveToRelay = (
     async (transaction) => void (await ptk.publish(topic, message, { transaction })),
   );
 
-/** Numbers of a stream, from one to another. */
+/** The integers from `from` to `to`, inclusive. */
 export const range = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
 export const namesOf = (kind: 'actions' | 'looks') =>
   sections.flatMap((section) => Object.keys(section[kind] ?? {}));
 
-/**
- * Gives a project without a relay one message that is done, one that is parked and one that is
- * delayed.
- */
+/** Creates one completed, one parked and one delayed message in a project without a relay. */
 export async function populated(ptk: Toolkit): Promise<Toolkit> {
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: 'first', text: '1' });
@@ -39,7 +36,7 @@ export async function populated(ptk: Toolkit): Promise<Toolkit> {
   await ptk.publish('orders', { key: 'later', id: 'later', text: 'x', delayMs: 3_600_000 });
   const { records } = storeOf(ptk);
   await expect.poll(() => records('ptk-parked')).toHaveLength(1);
-  // Tests compare all writes before and after, so none may still be under way.
+  // Tests compare snapshots of the database, so all background writes must finish first.
   const states = async () =>
     (await records('ptk-outbox'))
       .toSorted((one, other) => Number(one.seq) - Number(other.seq))

@@ -18,7 +18,7 @@ const callerOf = identityProxy({
 
 const part = (value: object) => Buffer.from(JSON.stringify(value)).toString('base64url');
 
-/** As the proxy signs it for a request; the fields given differ. */
+/** A signed JWT like those of Identity-Aware Proxy. `claims` overrides the default claims. */
 function assertion(claims: object = {}, { privateKey }: Pair = google): string {
   const now = Math.floor(Date.now() / 1_000);
   const own = {

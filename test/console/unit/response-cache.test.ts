@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { createAnswers } from '../../../src/console/answers.ts';
 
-/** Answers of a store that counts how often it is asked, in a time that the test moves. */
+/** A response cache on a manual clock, over a fake store whose reads are counted. */
 function world(isFree = false) {
   const clock = { ms: 0, monotonicMs: () => clock.ms };
   const cost: number[] = [];
@@ -15,7 +15,7 @@ function world(isFree = false) {
     clock,
     isFree,
   );
-  /** A request has a reader of its own. */
+  /** Each request has its own reader. */
   const reader = () => answers.reader(({ reads }) => cost.push(reads));
   return { answers, clock, cost, ask: (name: string) => reader()('page', name), store };
 }
@@ -28,7 +28,7 @@ test('an identical query within 5 s is served from the cache without reads', asy
   await ask('b');
   clock.ms = 5_000;
   expect((await ask('a')).nowMs).toBe(5_000);
-  // The registry, for 2 reads, is shared too.
+  // The read of the registry, which costs 2 reads, is shared too.
   expect(cost.toSorted()).toEqual([0, 0, 0, 2, 2, 7, 7, 7]);
 });
 

@@ -13,8 +13,8 @@ const clients: PubSub[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.close())));
 
 /**
- * A publisher without the toolkit, and the toolkit's publishers and relays beside it, each with
- * clients of its own.
+ * Sets up a publisher that does not use the toolkit, beside the toolkit's publishers and relays.
+ * Each has its own clients.
  */
 async function setUp(stream = 's') {
   const parts = sequencing(databases, system);
@@ -36,10 +36,12 @@ async function setUp(stream = 's') {
     /** Publishes without the toolkit, as step S4 of `docs/internals/protocol.md` describes. */
     send: (key: string, attributes: Record<string, string>) =>
       pubsub.topic(topic).publishMessage({ data: Buffer.from(`body of ${key}`), attributes }),
-    /** Waits for the mark too, without which a relay would publish a copy. */
+    /**
+     * Also waits until the entry is marked as published. Otherwise a relay would publish a copy.
+     */
     publish: (key: string) => publish(draft(key, { stream, topic })).finally(() => flush()),
     relay: parts.relay({ publisher }),
-    /** Number and key of what came to the topic, in its order. */
+    /** The sequence number, key and body of each message on the topic, in order of arrival. */
     received: async (count: number) =>
       (await inbox.count(count)).map(
         ({ attributes, data }) => `${attributes['ptk-seq']} ${attributes['ptk-key']}: ${data}`,

@@ -19,7 +19,7 @@ const stream = "a.b_c~d/é ü!*'()-W";
 const encoded = "a%2Eb%5Fc%7Ed%2F%C3%A9%20%C3%BC!*'()-W";
 const signal = new AbortController().signal;
 
-/** Of the value as it is on the wire: the client that reads it tells integers from doubles. */
+/** The wire type of a stored value. The reading client distinguishes integers from doubles. */
 function typeOf(value: unknown): unknown {
   if (value === null) return 'null';
   if (value instanceof Timestamp) return 'time';
@@ -43,7 +43,7 @@ function setUp() {
   onTestFinished(() => exact.terminate());
   return {
     ...parts,
-    /** Ids and types of the documents of a collection. */
+    /** The field types of each document in a collection, by document id. */
     async stored(collection: string): Promise<Record<string, unknown>> {
       const { docs } = await exact.collection(collection).get();
       return Object.fromEntries(docs.map((document) => [document.id, typesOf(document.data())]));

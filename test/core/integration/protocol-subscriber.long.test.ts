@@ -15,7 +15,7 @@ const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 const [consumer, stream, epoch, leaseMs] = ['ship.ping', 'order/17', 100, 5_000];
 
-/** Number n under key `k<n>`, numbered at 1,000 + n. */
+/** The message with sequence number `n`, the key `k<n>` and an origin time of 1,000 + n ms. */
 const numbered = (n: number): Delivered => ({
   messageId: `m${n}`,
   data: Buffer.from(`body ${n}`),
@@ -29,8 +29,9 @@ const numbered = (n: number): Delivered => ({
 });
 
 /**
- * One consumer: a process of the toolkit, which may die once its claim is there, and a subscriber
- * by hand, each with a client of its own.
+ * Sets up two subscribers of one consumer, each with its own client: a toolkit process, and an
+ * independent implementation of the protocol. With `dies`, the toolkit process dies after its
+ * claim.
  */
 function setUp(options: FifoParts['options'] = {}, dies = false) {
   const { client } = databases.open();
@@ -52,7 +53,7 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
   };
   const noted = (who: string, { attributes, data }: Pick<Message, 'attributes' | 'data'>) =>
     void runs.push(`${who} ${attributes['ptk-seq']}: ${Buffer.from(data)}`);
-  /** The toolkit's runs of a number wait for its gate. */
+  /** The toolkit's handler waits for the gate of a sequence number, if there is one. */
   const gates = new Map<number, Gate>();
   const failing = new Set<number>();
   const fifo = createFifo({ ...shared, options: { leaseMs, ...options } })(async (message) => {
@@ -139,7 +140,7 @@ describe('an independent subscriber that follows the protocol', () => {
   test('dies after parking a message, which the toolkit’s next sweep runs', async () => {
     const { hand, byToolkit, sweep, runs, cursor } = setUp();
     await byToolkit(1);
-    // It dies before it reads the cursor again.
+    // The independent subscriber parks the message, and dies before it reads the cursor again.
     await hand.park('early', numbered(2), manual.clock.nowMs());
     await manual.time.advance(59_999);
     expect(await sweep()).toMatchObject({ run: 0 });

@@ -7,12 +7,12 @@ import {
   Timestamp,
 } from '@google-cloud/firestore';
 
-// What `docs/internals/protocol.md` says, as somebody without the toolkit would write it down: the
-// clients and node:crypto, and nothing of src/.
+// An independent implementation of `docs/internals/protocol.md`. It uses only Google's clients and
+// node:crypto, and nothing from src/.
 
 export const sha256 = (text: string): string => createHash('sha256').update(text).digest('hex');
 
-/** `enc` of 0.15, byte by byte. */
+/** Percent-encodes a name byte by byte: the function `enc` of protocol rule 0.15. */
 export function encoded(name: string): string {
   let text = '';
   for (const byte of Buffer.from(name)) {
@@ -28,7 +28,7 @@ export const shardOf = (text: string): number => Number.parseInt(sha256(text).sl
 
 const conflicts: readonly unknown[] = [5, 6, 9, 10];
 
-/** False where a precondition does not hold (0.7). */
+/** Resolves to whether the write was committed: false on a conflict (protocol rule 0.7). */
 export async function commits(write: Promise<unknown>): Promise<boolean> {
   try {
     await write;
@@ -46,7 +46,7 @@ export type Numbered = {
   readonly attributes: Record<string, string>;
 };
 
-/** A publisher of one stream: S1 to S3 and S5 of 3.3. */
+/** An independent publisher of one stream: steps S1 to S3 and S5 of protocol section 3.3. */
 export function publisherByHand(db: Firestore, stream: string, topic: string) {
   const counter = db.doc(`ptk-streams/${encoded(stream)}`);
   const entryOf = (key: string) => db.doc(`ptk-outbox/${sha256(stream)}~${sha256(key)}`);
@@ -93,7 +93,10 @@ export function publisherByHand(db: Firestore, stream: string, topic: string) {
   };
 
   return {
-    /** The numbers of these keys, old or new; a relay may publish them after `handoffMs`. */
+    /**
+     * Returns the existing or new sequence number of each key. A relay may publish the messages
+     * after `handoffMs`.
+     */
     async number(keys: readonly string[], handoffMs: number): Promise<Numbered[]> {
       for (;;) {
         const [read, ...found] = await db.getAll(counter, ...keys.map(entryOf));
@@ -124,7 +127,7 @@ export function publisherByHand(db: Firestore, stream: string, topic: string) {
   };
 }
 
-/** A delivery, of which no more is told than a subscriber gets. */
+/** A delivered message, with only the fields that a subscriber receives. */
 export type Delivered = {
   readonly messageId: string;
   readonly data: Buffer;
@@ -135,11 +138,14 @@ type Read = {
   readonly snapshot: DocumentSnapshot;
   readonly isHeld: boolean;
 };
-/** The cursor as this subscriber wrote it last. */
+/** The cursor as this subscriber last wrote it. */
 type Held = { readonly cursor: DocumentData; readonly version: Timestamp };
 type Case = 'old' | 'blocked' | 'early' | 'own' | 'busy' | 'head';
 
-/** A subscriber of one stream in one epoch: F0 to F6 of 4.3, for numbers from 1. */
+/**
+ * An independent subscriber of one stream in one epoch, starting at sequence number 1: steps F0 to
+ * F6 of protocol section 4.3.
+ */
 export function subscriberByHand(
   db: Firestore,
   consumer: string,
@@ -188,7 +194,8 @@ export function subscriberByHand(
   };
 
   /**
-   * One commit of the cursor with what changes beside it; undefined where another one was faster.
+   * Commits the cursor together with the related changes. Returns undefined if another writer
+   * changed the cursor first.
    */
   const written = async (
     cursor: DocumentData,
@@ -208,7 +215,7 @@ export function subscriberByHand(
     return writeTime && { cursor, version: writeTime };
   };
 
-  /** F1, on behalf of the delivery of number `by`. */
+  /** Step F1: claims the stream on behalf of the delivery with sequence number `by`. */
   const claim = ({ cursor, snapshot }: Read, seq: number, by = seq): Promise<Held | undefined> => {
     const attempts = cursor.attempts + (cursor.runId !== '' && cursor.started === seq ? 1 : 0);
     const claimed = {
@@ -223,7 +230,9 @@ export function subscriberByHand(
     return written(claimed, snapshot.updateTime);
   };
 
-  /** F5: gives the stream up, or keeps it on behalf of a delivery. */
+  /**
+   * Step F5: advances the cursor and releases the lease, or keeps it for the delivery `keptFor`.
+   */
   const commit = (
     { cursor, version }: Held,
     { attributes }: Delivered,
@@ -244,7 +253,7 @@ export function subscriberByHand(
     );
   };
 
-  /** An operator's command (4.11): claimed, and then changed. */
+  /** An operator's command (protocol section 4.11): claims the cursor, then applies the changes. */
   const command = async (changes: DocumentData): Promise<Held | undefined> => {
     const { cursor, snapshot } = await read();
     const claimed = {
@@ -261,7 +270,7 @@ export function subscriberByHand(
     );
   };
 
-  /** F3; one that is there stays. */
+  /** Step F3: parks a message. A copy that is already parked is kept. */
   const park = async (
     reason: string,
     { messageId, data, attributes }: Delivered,
@@ -302,7 +311,7 @@ export function subscriberByHand(
     return false;
   };
 
-  /** F6: runs what is left behind, until nothing is. */
+  /** Step F6: runs the parked messages that are next in order, until none is left. */
   const lookBehind = async (
     by: number,
     handle: (message: Delivered) => void,
@@ -327,7 +336,7 @@ export function subscriberByHand(
     }
   };
 
-  /** A whole delivery; resolves to what Pub/Sub is told. */
+  /** Handles one delivery from start to end, and resolves to the ack or nack for Pub/Sub. */
   const deliver = async (
     message: Delivered,
     handle: (message: Delivered) => void,
@@ -353,7 +362,7 @@ export function subscriberByHand(
         handle(message);
         return (await commit(held, message)) ? await lookBehind(seq, handle) : 'nack';
       }
-      // Parked, and looked at once more (F4).
+      // The message is parked, and the cursor has been read again (step F4).
       if (isParked) return 'ack';
       await park(found, message, nowMs);
       isParked = true;

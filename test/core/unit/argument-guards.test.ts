@@ -20,7 +20,7 @@ const parts = { consumer: 'c', system, log: silentLog };
 const store = memoryRecordStore(system.clock);
 const invalid = (message: RegExp) =>
   expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) });
-/** As plain JavaScript calls it. */
+/** Calls a function without type checks, as plain JavaScript would. Returns its result or error. */
 const called = (make: unknown, ...args: readonly unknown[]) => {
   try {
     return (make as (...given: readonly unknown[]) => unknown)(...args);

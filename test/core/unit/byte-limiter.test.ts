@@ -4,7 +4,8 @@ import { createByteLimiter } from '../../../src/shared/core/byte-limiter.ts';
 const kb = 1_000;
 
 /**
- * A room for 1 MB; `come` lets somebody in by name, `inside` are those who are in, in their order.
+ * A limiter of 1 MB. `come` requests bytes under a name, `go` releases them, and `inside` lists the
+ * admitted names in order.
  */
 function setUp() {
   const room = createByteLimiter(1_000 * kb);

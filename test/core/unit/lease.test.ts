@@ -11,8 +11,8 @@ import { gate, manualSystem } from '../../support/time/manual-system.ts';
 type Held = Leased & { readonly state: string };
 
 /**
- * @param claimTookMs from sending the claim until it was known to be written
- * @param storeOf what the holder writes to from then on
+ * @param claimTookMs the time between sending the claim and receiving its confirmation
+ * @param storeOf returns the store that the lease holder uses after the claim
  */
 async function hold(
   faults: (StoreFault | 'none')[] = [],
@@ -190,7 +190,7 @@ describe('lease', () => {
     expect([await end, store.calls]).toEqual(['applied', ['put', 'put']]);
   });
 
-  /** The first put is under way until it is let land. */
+  /** A store whose first put stays pending until the test calls `late.land`. */
   const landingLate = () => {
     const late = { land: async () => {} };
     const storeOf = (records: RecordStore<Held>): RecordStore<Held> => ({

@@ -18,7 +18,7 @@ const secret = 'secret-4711';
 const keyed = (messageId: string, data = 'x', more: Record<string, string> = {}) =>
   testMessage({ messageId, data: `${data} ${secret}`, attributes: { 'ptk-key': secret, ...more } });
 
-/** Workers of one consumer over one store, each with its own memory of what is running. */
+/** Workers of one consumer that share a store. Each tracks its own running messages. */
 function setUp() {
   const { counts, meter, reader } = sdk();
   const system = manualSystem();
@@ -79,7 +79,7 @@ describe('dedup metrics in OpenTelemetry', () => {
     const hold = gate();
     let isHeard = true;
     const silent = silentStore<DedupRecord>();
-    /** Of a worker that the store stops hearing once it has claimed. */
+    /** A store that stops responding to the worker after the worker has claimed the key. */
     const mute: RecordStore<DedupRecord> = {
       get: (key) => (isHeard ? records : silent).get(key),
       put: (...args) => (isHeard ? records : silent).put(...args),

@@ -94,8 +94,8 @@ async function publishAll(
 }
 
 /**
- * Of a message whose copy was acked while the process with the other one died a sweep knows, as a
- * schedule asks for one each minute.
+ * Triggers a sweep, as the scheduler does every minute. Only a sweep recovers a message if one copy
+ * was acked while the process that held the other copy died.
  */
 const swept = async () => {
   await fetch(`${fifo.url}/sweep`, { method: 'POST' });
@@ -120,7 +120,7 @@ describe('functions/fifo and kill -9', () => {
   });
 
   test('what a dead publisher numbered and never sent is sent by the relay, in order', async () => {
-    // A publisher that dies after the commit sends nothing more.
+    // Simulates a publisher that dies after the commit, before it publishes.
     const dying = sequencer({
       publisher: { publish: () => Promise.reject(new Error('killed')) },
       options: { handoffMs: 1_000 },
@@ -154,7 +154,7 @@ describe('functions/fifo and kill -9', () => {
     };
     const message = testMessage({ messageId: '2', data: Buffer.from('b'), attributes });
     const nowMs = system.clock.nowMs();
-    // Without a delivery, which would look for it too.
+    // Parks the message directly, because a delivery would also drain the parked messages.
     await store.park({
       consumer: 'c',
       stream: 'forgotten',

@@ -13,14 +13,17 @@ const pairsOfLane = 10;
 const deletedShare = 0.25;
 const sides = ['left', 'right'] as const;
 
-/** What a pair holds, undefined while it is absent. */
+/** The content of a pair of documents, or undefined while the pair does not exist. */
 type Content = string | undefined;
 
-/** Every commit writes or deletes two documents together; a lane has its pairs for itself. */
+/**
+ * Firestore load. Every commit writes or deletes a pair of documents atomically, and each
+ * concurrent lane has its own pairs.
+ */
 export function documentsPart(random: () => number): Part {
   const encode = encoderOf('@google-cloud/firestore');
   const held = new Map<string, Content>();
-  /** Commits without an answer: the pair holds this, or what it held before. */
+  /** Commits without a response. The pair holds either this content or its previous content. */
   const uncertain = new Map<string, Content>();
   let serial = 0;
   let commits = 0;
@@ -63,7 +66,7 @@ export function documentsPart(random: () => number): Part {
       commits = 0;
       const client = rawClient(firestore);
       await inLanes(lanes, async (lane) => {
-        // A pair without an answer is left alone: nobody can say which precondition would fit.
+        // Skips pairs whose last commit got no response, because the right precondition is unknown.
         const own = () =>
           pairs
             .slice(lane * pairsOfLane, (lane + 1) * pairsOfLane)
@@ -108,7 +111,7 @@ export function documentsPart(random: () => number): Part {
   };
 }
 
-/** Document.fields is a map whose one value is a string. */
+/** Decodes `Document.fields`, a map whose only value is a string. */
 function contentOf(document: Uint8Array): string {
   const entry = fieldBytes(document, 2)[0] ?? Buffer.alloc(0);
   return textOf(fieldBytes(fieldBytes(entry, 2)[0] ?? Buffer.alloc(0), 17)[0]);

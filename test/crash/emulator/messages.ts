@@ -14,17 +14,17 @@ const publisher = '/google.pubsub.v1.Publisher';
 const subscriber = '/google.pubsub.v1.Subscriber';
 const publishers = 4;
 const mostPublished = 10;
-/** The others stay in the backlog, through all kills to come. */
+/** The share of messages that is acked. The rest stays in the backlog through all later kills. */
 const ackedShare = 0.8;
 
 type Received = { readonly ackId: Uint8Array; readonly messageId: string };
 
-/** Publishes and acks; a confirmed ack is the answer of Acknowledge. */
+/** Pub/Sub load of publishes and acks. An ack counts as confirmed when `Acknowledge` responds. */
 export function messagesPart(random: () => number): Part {
   const encode = encoderOf('@google-cloud/pubsub');
   const waiting = new Set<string>();
   const acked = new Set<string>();
-  /** Their ack got no answer: they may come again or not. */
+  /** Messages whose ack got no response. They may or may not be redelivered. */
   const uncertain = new Set<string>();
   const repeated = new Set<string>();
   let publishes = 0;
@@ -36,7 +36,7 @@ export function messagesPart(random: () => number): Part {
     }),
   );
 
-  /** @returns the message ids */
+  /** Publishes a batch of random size, and returns the message ids. */
   const publish = async (client: RawClient): Promise<string[]> => {
     const request = requests[Math.floor(random() * mostPublished)] ?? Buffer.alloc(0);
     const ids = fieldBytes(await client.unary(`${publisher}/Publish`, request), 1).map(textOf);
@@ -119,8 +119,8 @@ export function messagesPart(random: () => number): Part {
       });
       const confirmed = [...waiting].filter((id) => !uncertain.has(id));
       const ackedBefore = acked.size;
-      // A restarted emulator delivers its backlog in order, so whatever it has kept comes before
-      // these markers.
+      // A restarted emulator delivers its backlog in order, so every message that survived arrives
+      // before these markers.
       const markers = await publish(client);
       await until('the messages published after the restart are delivered', () =>
         markers.every((id) => came.has(id)),

@@ -1,6 +1,9 @@
 import type { Addresses } from '../../../tools/bench/emulator/servers.ts';
 
-/** One promise after one kill: how much was confirmed, and what of it does not hold. */
+/**
+ * The check of one guarantee after one kill: the number of confirmed operations, and those that
+ * were lost or repeated.
+ */
 export type Finding = {
   readonly promise: string;
   readonly confirmed: number;
@@ -8,22 +11,22 @@ export type Finding = {
   readonly repeated: readonly string[];
 };
 
-/** One service under load, and the book of what it has confirmed. */
+/** The load on one service, with a record of the operations that the service has confirmed. */
 export type Part = {
-  /** Once, on the first process. */
+  /** Runs once, against the first emulator process. */
   prepare(addresses: Addresses): Promise<void>;
-  /** Runs until the process is killed, and resolves once nothing waits for an answer any more. */
+  /** Sends load until the process is killed, and resolves once no request is pending. */
   load(addresses: Addresses, isKilled: () => boolean): Promise<void>;
   /** How many operations of the current load have been confirmed. */
   confirmed(): number;
   /** Runs when the killed process is gone, before the next one starts. */
   afterKill?(): Promise<void>;
-  /** Compares the next process with the book. */
+  /** Compares the state of the restarted process with the confirmed operations. */
   check(addresses: Addresses): Promise<Finding[]>;
   close(): void;
 };
 
-/** Repeats a step until it fails for the kill; any other failure is the run's. */
+/** Repeats a step until the process is killed. An error before the kill fails the run. */
 export async function untilKilled(
   isKilled: () => boolean,
   step: () => Promise<void>,

@@ -18,13 +18,13 @@ const dueLater = `${location}/queues/later`;
 const hourSeconds = 3_600;
 const lanes = 4;
 const deletedShare = 0.3;
-/** So many deleted names are asked for again after each kill. */
+/** After each kill, the test tries to reuse the names of this many deleted tasks. */
 const namesAsked = 10;
 const alreadyExists = 6;
 
 /**
- * Tasks due at once, which a server of this process answers with 200, and tasks due in an hour, of
- * which some are deleted.
+ * Cloud Tasks load. Some tasks are due immediately, and a local server responds to them with 200.
+ * The others are due in an hour, and some of those are deleted.
  */
 export async function tasksPart(random: () => number): Promise<Part> {
   const encode = encoderOf('@google-cloud/tasks');
@@ -32,7 +32,7 @@ export async function tasksPart(random: () => number): Promise<Part> {
   const later = new Set<string>();
   const deleted = new Set<string>();
   const uncertain = new Set<string>();
-  /** With the number of the process that dispatched it last. */
+  /** Maps each task name to the number of the emulator process that last dispatched it. */
   const dispatched = new Map<string, number>();
   const repeated = new Set<string>();
   let processes = 1;
@@ -43,8 +43,8 @@ export async function tasksPart(random: () => number): Promise<Part> {
     if (request.method === 'HEAD') return void response.end();
     const name = `${dueNow}/tasks/${request.headers['x-cloudtasks-taskname']}`;
     const before = dispatched.get(name);
-    // A kill between the 200 and its record is the one documented repeat, by the process that
-    // follows.
+    // The only documented repeat: after a kill between the 200 response and its journal entry, the
+    // next process dispatches the task again.
     if (before !== undefined && before !== processes - 1) repeated.add(name);
     dispatched.set(name, processes);
     request.resume().once('end', () => response.end());
@@ -128,8 +128,8 @@ export async function tasksPart(random: () => number): Promise<Part> {
       client.close();
     },
     async afterKill() {
-      // Every request of the dead process must be counted as its own. Connections are accepted in
-      // order, so this one comes last.
+      // All requests of the killed process must be attributed to that process. Connections are
+      // accepted in order, so this marker request arrives after them.
       const [marker] = await once(
         httpRequest(url, { method: 'HEAD', agent: false }).end(),
         'response',

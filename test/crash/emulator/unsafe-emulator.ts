@@ -7,14 +7,14 @@ import { listen } from '../../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../../src/emulator/pubsub/service.ts';
 import { createTasksEmulator } from '../../../src/emulator/tasks/service.ts';
 
-/** The emulator with a data folder and one protection less: the control of its crash test. */
+/** A persistent emulator with one protection removed: the control run of the crash test. */
 const { values } = parseArgs({
   options: {
     'data-dir': { type: 'string', default: '' },
     without: { type: 'string', default: '' },
   },
 });
-/** More than the load can have in flight, and far fewer than it has confirmed before a kill. */
+/** More than the load can have in flight, and far fewer than are confirmed before a kill. */
 const documentsPerBatch = 30;
 
 const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {
@@ -32,7 +32,7 @@ const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {
     };
     const hold = (kind: string, write: () => void) => {
       filling.push(write);
-      // In a turn of its own, so that a batch does not end in the middle of a commit.
+      // Rotates in a later event-loop turn, so that a batch never ends in the middle of a commit.
       if (kind === 'firestore documents' && ++documents === documentsPerBatch) setImmediate(rotate);
     };
     return {

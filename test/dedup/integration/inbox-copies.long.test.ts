@@ -36,7 +36,7 @@ function inboxOn(db: Firestore, parts: Partial<InboxParts<Transaction>> = {}) {
   });
 }
 
-/** Reads, then updates: both within the transaction. */
+/** A handler that reads a balance and adds 10 to it, both inside the transaction. */
 const paying =
   (db: Firestore): Handler<InboxContext<Transaction>> =>
   async (_, { transaction }) => {
@@ -46,7 +46,7 @@ const paying =
     return { balance: balance + 10 };
   };
 
-/** Does nothing itself. */
+/** A client wrapper that only delegates, and reports the number of attempts of each transaction. */
 const delegating = (db: Firestore, attempted: (times: number) => void = () => {}): Firestore =>
   ({
     collection: (path: string) => db.collection(path),
@@ -81,7 +81,7 @@ describe('copies of one message at the inbox', () => {
         ...system.clock,
         after(delayMs, run) {
           if (delayMs >= shortestTimeoutMs) return system.clock.after(delayMs, run);
-          // A pause lasts until the winner has committed, however busy the machine is.
+          // Each back-off lasts until the winner has committed, however busy the machine is.
           pausesMs.push(delayMs);
           void won.opened.then(run);
           return () => {};
@@ -105,8 +105,8 @@ describe('copies of one message at the inbox', () => {
     expect(pausesMs.length).toBeGreaterThan(0);
     expect(pausesMs.length).toBeLessThanOrEqual(49);
     expect(Math.max(...pausesMs)).toBeLessThanOrEqual(200);
-    // The client's own back-off, of a second and more, begins with its second attempt at a
-    // transaction.
+    // The Firestore client must make only one attempt at each transaction, because its own retries
+    // back off for a second or more.
     expect(Math.max(...attempts)).toBe(1);
   });
 

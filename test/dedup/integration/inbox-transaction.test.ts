@@ -167,6 +167,6 @@ test('a client with firestoreSettings does not itself retry a read aborted witho
   });
   const inbox = firestoreInbox(db, system.clock, 'ptk-dedup');
   expect(await inbox.transact('k', async () => undefined, 60_000)).toBe('contended');
-  // Without the setting there are three, with 2 s and 4 s and more between them.
+  // Without `firestoreSettings`, the client makes three calls, at least 2 s and 4 s apart.
   expect(calls).toBe(1);
 });

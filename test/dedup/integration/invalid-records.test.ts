@@ -27,8 +27,8 @@ const ended = (changes: object = {}) => ({
 });
 
 /**
- * Neither acked nor run, at once and not after retries, and the error names what stands there
- * without showing it.
+ * Expects the message to fail without retries, and to be neither acked nor run. The error must
+ * describe the invalid record without revealing its content.
  */
 async function expectUnreadable(
   store: RecordStore<DedupRecord>,

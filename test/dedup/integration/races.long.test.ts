@@ -18,7 +18,7 @@ import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const messages = searchSize({ usual: 6, search: 200 });
 const copies = 50;
-/** So many messages are raced for at the same time. */
+/** The number of messages whose copies race concurrently. */
 const atOnce = 5;
 
 const databases = await firestoreDatabases();
@@ -54,7 +54,7 @@ type Race = {
   readonly allOthers: ReturnType<typeof gate>;
 };
 
-/** As many processes as copies: each knows of the others by the store alone. */
+/** One worker per copy. Like separate processes, the workers share only the store. */
 function workers(store: RecordStore<DedupRecord>, handle: (message: Message) => Promise<void>) {
   return Array.from({ length: copies }, () => {
     const deliver = createDedup({
@@ -85,8 +85,8 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
     const deliverers = workers(stores[name](), async (message) => {
       const race = raceOf(message);
       race.runs += 1;
-      // Half of them are held until every other copy has its answer; the others end among the
-      // claims.
+      // Half of the handlers wait until every other copy has its verdict. The rest finish while
+      // other copies are still claiming.
       if (Number(message.messageId) % 2 === 0) await race.allOthers.opened;
       race.isDone = true;
     });

@@ -55,14 +55,14 @@ describe('checkStore', () => {
 
   const versionOf = async (store: Store, key: string) =>
     (await store.get(key))?.version ?? 'absent';
-  /** Each breaks one promise of the port. */
+  /** Faulty stores, each of which violates one guarantee of the store interface. */
   const broken: [string, (store: Store) => Partial<Store>][] = [
     [
       'a key that nobody has used cannot be claimed',
       () => ({ put: async () => ({ conflict: undefined }) }),
     ],
     [
-      // A client that ignores the options that it does not know.
+      // Simulates a client that ignores unknown options.
       'a claimed key was claimed again',
       (store) => ({
         put: async (key, record, _, keepMs) =>

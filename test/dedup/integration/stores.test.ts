@@ -24,7 +24,7 @@ const stores = {
     firestoreRecordStore<DedupRecord>(databases.open().client(), system.clock, 'ptk-dedup'),
 };
 
-/** Each worker has its own memory of what is running, as a process has. */
+/** Each worker tracks its own running messages, as a separate process would. */
 const worker = (store: RecordStore<DedupRecord>, more: Partial<DedupParts> = {}) =>
   createDedup({ consumer: 'c', store, system, log: silentLog, ...more });
 
@@ -52,7 +52,8 @@ function testDedupOn(name: keyof typeof stores): void {
       verdicts.push({ kind, beforeDone: !isDone });
     });
     await entered.opened;
-    // The other nine workers answer now. The copies in the running worker wait for its run.
+    // The other nine workers return their verdicts now. Copies in the running worker wait for the
+    // handler to finish.
     await expect.poll(() => verdicts.length).toBeGreaterThanOrEqual(45);
     isDone = true;
     hold.open();
@@ -66,7 +67,7 @@ function testDedupOn(name: keyof typeof stores): void {
   test('an expired lease is taken over, and the first worker’s late result changes nothing', async () => {
     const store = stores[name]();
     const [entered, first, taken] = [gate(), gate(), gate()];
-    // The lease expires by the store's real clock. The first worker has a manual one, so that
+    // The lease expires by the store's real clock. The first worker has a manual clock, so that
     // nothing else depends on real time.
     const manual = manualSystem();
     const leaseMs = 120;
@@ -86,7 +87,7 @@ function testDedupOn(name: keyof typeof stores): void {
       context(),
     );
     await entered.opened;
-    // Its renewal is sent, and reaches the store only after the takeover.
+    // The first worker sends a lease renewal, which reaches the store only after the takeover.
     await manual.time.advance(leaseMs / 3);
     await expect
       .poll(() => worker(store)(async () => 'second')(message, context()))

@@ -35,7 +35,7 @@ describe('two tiers under dedup', { tags: 'redis-server' }, () => {
   });
 
   let consumers = 0;
-  /** Two workers of one consumer; what happens while the first handles a message is given. */
+  /** Two workers of one consumer. Their handlers call `meanwhile` while they handle the message. */
   function workers(meanwhile: () => Promise<unknown>, fastTimeoutMs = 10_000) {
     const consumer = `c-${++consumers}`;
     const truth = firestoreRecordStore<DedupRecord>(

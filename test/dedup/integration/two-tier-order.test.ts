@@ -46,7 +46,7 @@ beforeEach(() => {
 
 const worker = (cache: DoneCache, machine = system) =>
   twoTierRecordStore({ fast: cache, truth, system: machine, log: silentLog, fastTimeoutMs: 5_000 });
-/** A worker whose writes to the fast tier are held up. */
+/** A worker whose writes to the fast tier are blocked until `held` opens. */
 const slowWorker = (held: Gate) =>
   worker({ ...fast, keep: (...args) => held.opened.then(() => fast.keep(...args)) });
 
@@ -56,7 +56,7 @@ const claim = (by: RecordStore<DedupRecord>, runId: string, changes: Partial<Ded
   by.put(key, record(runId, 1, changes), 'absent', keepMs);
 const versionOf = (result: object) => (result as { version: string }).version;
 
-/** Claims and ends a key. */
+/** Claims the key and marks it as done. Returns the record's new version. */
 async function finish(
   by: RecordStore<DedupRecord>,
   runId: string,
@@ -68,7 +68,7 @@ async function finish(
   );
 }
 
-/** What an operator does with a dead letter, and whether its message is to run. */
+/** Applies an operator's redrive of a dead letter, and returns whether the message will run. */
 async function redrive(by: RecordStore<DedupRecord>, fingerprint: string): Promise<boolean> {
   const current = await by.get(key);
   const decision = decideRedrive(current, {
@@ -158,7 +158,7 @@ describe('two tiers', () => {
     const version = versionOf(await claim(slow, 'a'));
     const late = slow.put(key, record('a', 2, { state: 'done' }), version, keepMs);
     await expect.poll(() => asked).toContain('done');
-    // The operator lets other content run, and then the first one again.
+    // The operator redrives a message with different content, and then the original content.
     expect(await redrive(store, 'new')).toBe(true);
     expect(await redrive(store, 'f')).toBe(true);
     held.open();
@@ -183,8 +183,7 @@ describe('two tiers', () => {
 
   test('a late write does not keep a key in the fast tier beyond its TTL', async () => {
     const kept: string[] = [];
-    // Redis's clock moves on by a whole ttl between its answer to the claim and the arrival of the
-    // end.
+    // Simulates a whole TTL passing on Redis's clock between the claim and the final write.
     const late = worker(
       {
         async get(name) {

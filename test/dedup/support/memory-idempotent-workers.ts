@@ -1,6 +1,6 @@
 /**
- * Real: the wrapped functions. In memory: their store, whose puts go wrong as told. A test moves
- * their clock; nothing is started.
+ * Setup for `idempotent`: the real wrappers, on an in-memory store with injected write faults and a
+ * manual clock. No server is started.
  */
 
 import type { Log, RecordStore } from '../../../src/shared/core/ports.ts';
@@ -15,7 +15,7 @@ type Parts = Partial<Omit<IdempotentParts, 'store'>> & {
   readonly faults?: (StoreFault | 'none')[];
 };
 
-/** Workers that share a memory store whose puts go wrong in the order given. */
+/** Workers that share an in-memory store, whose puts fail with `faults` in order. */
 export function idempotentWorkers({ faults = [], ...parts }: Parts = {}) {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
@@ -27,7 +27,7 @@ export function idempotentWorkers({ faults = [], ...parts }: Parts = {}) {
     record: (name: string, attributes: object) =>
       void counted.push(`${name} ${Object.values(attributes).slice(1)}`.trim()),
   };
-  /** Each of its own, as a process has. */
+  /** Creates a worker with its own local state, as a separate process would have. */
   const worker = (over: RecordStore<DedupRecord> = store, more: Partial<IdempotentParts> = {}) => {
     const { options, ...rest } = { ...parts, ...more };
     return createIdempotent({
@@ -45,13 +45,13 @@ export function idempotentWorkers({ faults = [], ...parts }: Parts = {}) {
     store,
     worker,
     warnings,
-    /** With a meter; those of the store left out. */
+    /** A worker with a meter. `counted` lists its metrics, except the store's. */
     metered: () => worker(store, { meter }),
     counted: () => counted.filter((name) => !name.startsWith('ptk.store')),
   };
 }
 
-/** Work that counts its runs. */
+/** A function that counts its calls, and returns `result` or throws it if it is an error. */
 export const working = (result: unknown = undefined) => {
   const work = Object.assign(
     async () => {

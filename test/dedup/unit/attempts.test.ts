@@ -36,7 +36,7 @@ test('a message that keeps crashing its process is dead-lettered after `maxAttem
   expect([runs, handler.runs]).toEqual([3, 0]);
 });
 
-/** Transactions over a memory store: one that meets another one's write has lost. */
+/** An in-memory inbox with optimistic transactions: a conflicting write gives `contended`. */
 function memoryInbox(records: RecordStore<DedupRecord>): InboxStore<undefined> {
   return {
     get: records.get,

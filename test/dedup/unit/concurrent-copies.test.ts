@@ -32,8 +32,8 @@ describe('a duplicate that arrives while this process handles the message', () =
       hold.opened.then(() => ({ paid: 10 })),
     );
     const both = [deliver(keyed(), context()), deliver(keyed(), context())];
-    // The copy asks the store as soon as the run is over, so it may meet a claim that is not ended
-    // yet.
+    // The copy queries the store as soon as the handler returns, so it may find the claim still
+    // open.
     hold.open();
     expect(await Promise.all(both)).toEqual([ack('processed'), ack('duplicate')]);
     expect(seen).toMatchObject([{ isKept: true, value: { paid: 10 } }]);

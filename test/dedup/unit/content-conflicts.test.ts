@@ -6,11 +6,11 @@ import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';
 import { gate } from '../../support/time/manual-system.ts';
 
-/** Messages under one key, each published for itself. */
+/** Creates a message with the key `k`. Each call stands for a separate publish. */
 const published = (data: string, attributes: Message['attributes'] = {}, messageId = '1') =>
   testMessage({ messageId, data, attributes: { 'ptk-key': 'k', order: '7', ...attributes } });
 
-/** What becomes of a second message under the key of a first one that is done. */
+/** Handles `first`, then returns the verdict's reason for `second`, which has the same key. */
 async function secondAfter(
   first: Message,
   second: Message,
@@ -25,7 +25,7 @@ async function secondAfter(
   return reason;
 }
 
-/** As an earlier version told one content from another. */
+/** The content fingerprint that an earlier version used. */
 const earlier: KeyRules = { fingerprintOf };
 
 describe('a second message under a finished key', () => {

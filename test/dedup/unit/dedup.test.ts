@@ -17,7 +17,7 @@ function setUp(faults: (StoreFault | 'none')[] = [], maxAttempts = 0) {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const store = faultyStore(records, faults);
-  /** Each has its own memory of what is running, as a process has. */
+  /** Each worker tracks its own running messages, as a separate process would. */
   const worker = (over: RecordStore<DedupRecord> = store) =>
     createDedup({
       consumer: 'c',
@@ -80,7 +80,7 @@ describe('dedup', () => {
 
   test('a killed run is taken over when its lease is over, not before', async () => {
     const { system, records, worker } = setUp();
-    // A dead worker writes no more: after its claim nothing of it reaches the store.
+    // Simulates a worker that dies after its claim: none of its later calls reach the store.
     const silent = silentStore<DedupRecord>();
     const dying = {
       get: silent.get,

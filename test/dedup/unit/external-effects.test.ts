@@ -10,7 +10,7 @@ import { settled } from '../../support/time/manual-system.ts';
 
 const charge = testMessage({ messageId: '7', attributes: { 'ptk-key': 'charge-7' } });
 
-/** A worker claimed the key and died in its handler; its lease is over. */
+/** Sets up a key whose worker died in the handler, and whose lease has expired. */
 async function abandoned() {
   const workers = dedupWorkers();
   const { system, records, worker } = workers;

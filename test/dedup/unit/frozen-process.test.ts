@@ -11,10 +11,7 @@ import { context } from '../../support/setups/memory-dedup-workers.ts';
 import { freezingClock } from '../../support/time/frozen-clock.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 
-/**
- * Two workers over one store; only the first one's process is ever frozen, for longer than its
- * lease.
- */
+/** Two workers that share a store. Only the first is frozen, for longer than its lease. */
 function setUp() {
   const manual = manualSystem();
   const frozen = freezingClock(manual.time);

@@ -8,7 +8,7 @@ import { idempotentWorkers, working } from '../support/memory-idempotent-workers
 
 const code = (text: string, more = {}) => expect.objectContaining({ code: text, ...more });
 
-/** A run that claims its key and then dies: nothing of it reaches the store any more. */
+/** Simulates a worker that claims the key and dies, and then lets its lease expire. */
 async function diedAfterClaim({
   system,
   records,
@@ -123,7 +123,7 @@ describe('leases', () => {
     const { system, records, worker } = idempotentWorkers();
     const silent = silentStore<DedupRecord>();
     let cut = false;
-    // A worker that is cut off: it renews nothing, and its end comes through.
+    // While `cut` is set, the worker cannot renew its lease. Its final write does reach the store.
     const cutOff: RecordStore<DedupRecord> = {
       get: (key) => (cut ? silent.get(key) : records.get(key)),
       put: (...args) => (cut ? silent.put(...args) : records.put(...args)),

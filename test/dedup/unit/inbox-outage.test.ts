@@ -10,7 +10,7 @@ import { gate, manualSystem } from '../../support/time/manual-system.ts';
 
 const silent = () => new Promise<never>(() => {});
 
-/** An inbox whose store answers what it is given to answer, and nothing else. */
+/** An inbox whose store implements only the given methods. All other calls hang. */
 function setUp(store: Partial<InboxStore<undefined>>, handler = counting()) {
   const system = manualSystem();
   const options = { storeTimeoutMs: 1_000 };

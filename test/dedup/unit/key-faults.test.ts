@@ -6,7 +6,7 @@ import { attributeKey, payloadKey } from '../../../src/shared/dedup/keys/keys.ts
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';
 
-/** Workers over one store that notes what is claimed in it. */
+/** Workers that share a store, which records the claimed keys. */
 function setUp(parts: Partial<DedupParts> = {}) {
   const { records, worker, ...rest } = dedupWorkers();
   const claimed = new Set<string>();
@@ -23,7 +23,7 @@ function setUp(parts: Partial<DedupParts> = {}) {
 }
 
 const secret = testMessage({ data: '{"id": "secret"}' });
-/** As callers without types may have it. */
+/** A key function that returns any value, as untyped JavaScript may. */
 const returning = (key: unknown) => (() => key) as KeyOf;
 
 describe('a key function', () => {

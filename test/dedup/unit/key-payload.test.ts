@@ -8,7 +8,7 @@ import { context, counting, dedupWorkers } from '../../support/setups/memory-ded
 
 const keyOf = (data: string | Uint8Array, ...paths: string[]) =>
   payloadKey(...paths)(testMessage({ data }));
-/** A key without a path: the digest of the canonical payload. */
+/** The key that is derived without a JSON path: the digest of the canonical payload. */
 const whole = (canonical: string) => `sha256:${hash(canonical)}`;
 const error = (code: string, message: string) => expect.objectContaining({ code, message });
 
@@ -48,7 +48,7 @@ describe('payloadKey', () => {
     ['9007199254740993', '"9007199254740993"'],
     ['9007199254740993', '"9007199254740993e0"'],
     ['["\\u0000", 1e5]', '["\\u0000\\u0000", 100000]'],
-    // The text that stands for the number in the key.
+    // The string equals the internal text that represents this number in the key.
     ['9007199254740993', '"\\u00009007199254740993e0"'],
     ['"\\u0000"', '"\\u0000\\u0000"'],
     ['1e99999999999999999999', '1e99999999999999999998'],

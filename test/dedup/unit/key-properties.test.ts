@@ -9,11 +9,11 @@ import { searchSize, seed } from '../../support/runner/seed.ts';
 
 const runs = (usual: number) => searchSize({ usual, search: usual * 10 });
 
-/** In a list, since a text that is empty, and null, are refused as keys. */
+/** Wraps the JSON in an array, because an empty string and null are rejected as keys. */
 const keyOf = (text: string) => payloadKey()(testMessage({ data: `[${text}]` }));
 const jsonValue = fc.jsonValue({ stringUnit: 'binary' });
 
-/** The value as JSON with its members in another order, and white space. */
+/** Serializes the value as JSON with shuffled object members and extra whitespace. */
 function shuffled(value: unknown, gen: fc.GeneratorValue): string {
   if (Array.isArray(value))
     return `[ ${value.map((element) => shuffled(element, gen)).join(' ,')}]`;
@@ -36,7 +36,7 @@ describe('payloadKey', () => {
   });
 
   test('differs where the values differ', () => {
-    // Of few letters, so that equal values come up too.
+    // Uses a small alphabet, so that equal values are generated too.
     const few = fc.jsonValue({ stringUnit: fc.constantFrom('a', ',', '"', '\0'), maxDepth: 2 });
     const sameValue = (one: unknown, other: unknown) =>
       isDeepStrictEqual(JSON.parse(JSON.stringify(one)), JSON.parse(JSON.stringify(other)));

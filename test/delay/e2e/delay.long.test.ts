@@ -27,7 +27,8 @@ let final: Inbox;
 beforeAll(async () => {
   const port = String(await freePort());
   emulator = await startBackend({ appEngineUrl: `http://127.0.0.1:${port}` });
-  // With a hold, the speed of the machine would decide whether a message gets a task.
+  // Disables holding short delays in memory. Otherwise the machine's speed would decide whether a
+  // message gets a task.
   const env = {
     ...emulator.env,
     DELAY_HOLD_MS: '0',
@@ -59,8 +60,8 @@ afterAll(async () => {
 });
 
 /**
- * Publishes while the queue is paused, checks that the deliveries make one task, and then that the
- * message arrives once.
+ * Publishes while the queue is paused. Checks that all deliveries together create one task, and
+ * then that the message arrives once.
  */
 async function expectOneTask(body: string, deliveries: number): Promise<void> {
   const before = final.messages.length;
@@ -94,7 +95,7 @@ describe('delay, from topic to topic', () => {
     const [released] = await final.count(1);
     expect(released?.received).toBeGreaterThanOrEqual(dueAtMs);
     expect(released?.data).toEqual(data);
-    // Google's emulator leaves the ordering key out of what it pushes.
+    // Google's emulator omits the ordering key from push requests.
     expect(released?.orderingKey).toBe(isOfficial ? '' : 'o');
     const travels = {
       'ptk-key': 'k1',

@@ -25,7 +25,7 @@ let release: Deployed;
 let url: string;
 let tasks: CloudTasksClient;
 let final: Inbox;
-/** How far the clock is behind that dates the tokens. */
+/** How far the emulator's clock, which dates the tokens, is behind real time. */
 let behindMs = 0;
 
 beforeAll(async () => {
@@ -81,14 +81,14 @@ const byTask = { 'x-cloudtasks-queuename': 'q', 'x-cloudtasks-taskname': 't' };
 const claims = () => ({ audience: url, email: account });
 const encoded = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
 
-/** The token with other claims, under the signature that it has. */
+/** A token whose claims were changed after it was signed. */
 async function changed(more: object): Promise<string> {
   const [header, payload = '', signature] = (await emulator.identity.token(claims())).split('.');
   const claimed = JSON.parse(Buffer.from(payload, 'base64url').toString());
   return [header, encoded({ ...claimed, ...more }), signature].join('.');
 }
 
-/** Made so long ago. */
+/** A token that was issued `agoMs` ago. */
 async function old(agoMs: number): Promise<string> {
   behindMs = agoMs;
   return emulator.identity.token(claims()).finally(() => {
@@ -96,7 +96,7 @@ async function old(agoMs: number): Promise<string> {
   });
 }
 
-/** Names no algorithm, and is not signed. */
+/** An unsigned token, with the algorithm `none`. */
 async function unsigned(): Promise<string> {
   const [, payload] = (await emulator.identity.token(claims())).split('.');
   return `${encoded({ alg: 'none', typ: 'JWT' })}.${payload}.`;
@@ -159,7 +159,7 @@ describe('a release that tasks call by its URL', () => {
       expect(
         await call({ ...byTask, ...(token !== undefined && { authorization: `Bearer ${token}` }) }),
       ).toBe(403);
-      // Lines about an earlier release may still be on their way.
+      // Log lines about an earlier release may still arrive, so only rejections are compared.
       const refusals = () =>
         release.log.slice(before).filter(({ message }) => String(message).includes('rejected'));
       const lines = () =>

@@ -78,7 +78,10 @@ const isListening = () =>
     () => false,
   );
 
-/** Moves time on only while no release is under way, so that no lease runs out on a slow one. */
+/**
+ * Advances time only while no release is running, so that a slow release keeps its lease. Returns
+ * the pending tasks.
+ */
 async function pendingAfterBackoff() {
   if (emulator.tasks.dispatching() === 0) await time.advance(300);
   return emulator.tasks.pending();
@@ -112,7 +115,7 @@ test('on SIGTERM, running releases finish and the next instance publishes the re
   const exit = once(appEngine, 'exit');
   appEngine.kill('SIGTERM');
   await expect.poll(isListening).toBe(false);
-  // Only now do the slow publishes get their answers.
+  // The delayed publish calls complete only now, after SIGTERM.
   await time.advance(1_000);
   expect(await exit).toEqual([0, null]);
   await final.count(atOnce);

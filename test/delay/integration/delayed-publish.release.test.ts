@@ -329,7 +329,8 @@ describe('emulators set in the environment variables of Google’s clients', () 
   test('do not block subscribe if the Cloud Tasks emulator does not respond', async () => {
     const silent = createServer(() => {}).listen(0, '127.0.0.1');
     const asked = once(silent, 'request');
-    // Otherwise a subscribe that waited for the answer would go on at the timeout, and pass too.
+    // Disables the timeout. Otherwise a `subscribe` that wrongly waited for the response would
+    // continue after the timeout, and the test would still pass.
     const timeout = vi.spyOn(AbortSignal, 'timeout').mockReturnValue(new AbortController().signal);
     onTestFinished(() => timeout.mockRestore());
     await once(silent, 'listening');
@@ -350,7 +351,7 @@ describe('emulators set in the environment variables of Google’s clients', () 
     await ptk.close();
   });
 
-  // A Postgres has no emulator that would tell a test's database from a real one.
+  // With Postgres, no emulator setting distinguishes a test database from a real database.
   if (onFirestore)
     test('are rejected if Pub/Sub is emulated and Firestore is not', async () => {
       const environment = { ...emulator().env, FIRESTORE_EMULATOR_HOST: '' };

@@ -9,7 +9,7 @@ const stampsOf = (messageId: string, sentAtMs: number) => ({
   'ptk-origin-id': messageId,
   'ptk-origin-time': new Date(sentAtMs).toISOString(),
 });
-/** As it is to come: whole, and at that instant by the service's clock. */
+/** The expected message: intact, and published at `atMs` by the emulator's clock. */
 const message = (atMs: number, attributes: Record<string, string>) => ({
   messageId: expect.any(String),
   data: body,
@@ -71,7 +71,8 @@ describe.each<[string, Record<string, string>]>([
     const sentAtMs = time.nowMs();
     const messageId = await publish({ ...id, ...own, ...due(sentAtMs) }, body, 'o');
     await pass(0);
-    // What the ledger knows was delayed, if for no time; the other went straight on.
+    // A message in the ledger counts as delayed, even by 0 ms. Other messages are forwarded
+    // directly.
     const count = id === ledgered ? { 'ptk-delay-count': '1' } : {};
     expect(await came()).toEqual([
       message(sentAtMs, { ...stampsOf(messageId, sentAtMs), ...count }),

@@ -39,7 +39,7 @@ const headersOf = ({ queueId }: DelayStack, task: string) => ({
   'X-AppEngine-TaskName': task,
 });
 
-/** Fails with the errors given, one for each call, and then publishes. */
+/** A publisher that throws the given errors, one per call, and then publishes normally. */
 const failing = (...errors: Error[]): Publisher => ({
   async publish(...args) {
     const error = errors.shift();
@@ -94,7 +94,7 @@ describe.each(ledgers)('a release that fails, %s:', (_, id, delay) => {
       [503, 503, 500, 200],
       ['0', '1', '2', '3'],
     ]);
-    // By the queue's own pauses.
+    // The message is late by the queue's three retry back-offs.
     expect(await outcomeOf(stack)).toEqual(cameAt(dueAtMs + 100 + 200 + 400));
   });
 
@@ -131,7 +131,7 @@ describe('the last of three attempts', () => {
     'ptk-origin-id': '5',
     'ptk-origin-time': '2026-01-01T00:00:00Z',
   };
-  /** So many attempts fail; the queue itself gives up after three. */
+  /** Opens a stack whose first `failures` publishes fail. The queue stops after three attempts. */
   const openFailing = async (failures: number, given: Partial<ReleaseParts> = {}) => {
     const { parser, statuses } = watchedDispatches();
     const release = {

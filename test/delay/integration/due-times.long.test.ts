@@ -24,7 +24,7 @@ describe.each<[string, Record<string, string>]>([
     ['ptk-delay-ms', '0', 0],
     ['ptk-deliver-at', '2020-10-08T15:01:23Z', 0],
     ['ptk-deliver-at', '2020-10-08T15:01:23+02:00', 0],
-    // An empty date, as .NET writes it east of Greenwich.
+    // .NET's default date, as serialized in a time zone east of UTC.
     ['ptk-deliver-at', '0001-01-01T00:00:00+01:00', 0],
   ])('a message with %s %j arrives once, after %d ms', async (name, text, afterMs) => {
     const stack = await open({ delay: { options: { holdMs: 0 } } });
@@ -51,7 +51,8 @@ describe.each<[string, Record<string, string>]>([
 
 describe('a due time in the future', () => {
   /**
-   * By the time of day, so many ms after midnight in Greenwich, and never one before that instant.
+   * Times of day, with their offsets from midnight UTC. Fractions of a millisecond round up, so
+   * that no message is early.
    */
   const named: [time: string, afterMs: number][] = [
     ['12:01:22.9Z', 43_282_900],

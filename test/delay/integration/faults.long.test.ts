@@ -19,10 +19,10 @@ const { scheduled } = oneMessage(stacks);
 const { faults } = emulator;
 afterEach(() => faults.reset());
 
-/** The answers to as many commits as come next. */
+/** Drops the responses to the next `times` Firestore commits. */
 const loseCommits = (times: number) =>
   faults.add({ kind: 'answer-lost', rpc: 'Firestore.Commit', times });
-/** More than a task carries. */
+/** A payload that is too large to fit into a task. */
 const large = 'x'.repeat(100_000);
 
 describe.each<[string, Record<string, string>, Partial<DelayParts>]>([

@@ -21,7 +21,7 @@ const second = secondFirestore(databases, databases.open().projectId);
 let opened = 0;
 const dueAtMs = Date.UTC(2026, 6, 1);
 
-/** An entry as a message schedules it. */
+/** A ledger entry as a newly scheduled message creates it. */
 function entry(id: string, changes: Partial<DelayRecord> = {}): DelayRecord {
   const wanted = {
     id,

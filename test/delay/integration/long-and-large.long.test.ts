@@ -25,7 +25,7 @@ const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
   ['without an id', {}, {}],
   ['under an id', ledgered, {}],
 ];
-/** Bytes of every value, so that none is lost or read as text. */
+/** Binary data with nearly every byte value, to detect bytes that are lost or decoded as text. */
 const bytesOf = (length: number) =>
   Buffer.alloc(
     length,

@@ -13,7 +13,7 @@ function setUp() {
   const db = databases.open().client();
   const stored = async () =>
     (await db.collection('ptk-payloads').get()).docs.map((document) => document.data());
-  /** As a version with chunks of another size writes it. */
+  /** Writes the payload as a version with a different chunk size would. */
   const cut = async (chunkBytes: number, chunks: (index: number) => boolean = () => true) => {
     const of = Math.ceil(bytes.length / chunkBytes);
     for (let index = 0; index < of; index++) {

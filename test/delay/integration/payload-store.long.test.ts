@@ -66,7 +66,7 @@ function setUp() {
   return { db, time, store, failCommits, keptUntil: () => keptUntil(db) };
 }
 
-/** When each chunk may go, in order. */
+/** The expiry time of each stored chunk, in order. */
 async function keptUntil(db: Firestore): Promise<string[]> {
   const { docs } = await db.collection('ptk-payloads').get();
   return docs.map((document) => document.get('expireAt').toDate().toISOString());
@@ -217,8 +217,8 @@ describe('when Firestore calls fail', () => {
   });
 
   /**
-   * A client whose calls are all refused with a code, but for a read of a document with these
-   * fields.
+   * A fake client that rejects every call with `code`, except for reads, which return a document
+   * with `fields`.
    */
   function refusing(code: number, fields: Record<string, unknown> = {}): Firestore {
     const refuse = async () => {
@@ -277,7 +277,7 @@ describe('when Firestore calls fail', () => {
   });
 });
 
-/** A client whose first read of a document is followed by what others do. */
+/** A client that runs `others` after its first document read, to simulate concurrent writers. */
 function slowReader(db: Firestore, others: () => Promise<void>): Firestore {
   let reads = 0;
   const documentOf = (path: string) => {

@@ -29,7 +29,7 @@ const repaired = (
 const sumOf = (counts: readonly Repaired[], what: keyof typeof nothing) =>
   counts.reduce((sum, each) => sum + each[what], 0);
 
-/** Stands in front of a release, and answers in its place while there is a status. */
+/** Middleware that responds in place of the release service while `answer.status` is set. */
 function gatedDispatches() {
   const answer: { status?: number | undefined } = {};
   const parser: RequestHandler = (_, response, next) =>
@@ -167,12 +167,12 @@ describe.each([
       repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }),
     );
     expect(await repair()).toEqual(repaired(stack, 'missing', { checked: 1, tooNew: 1 }));
-    // Its name is taken for 7 days.
+    // The name of a deleted queue cannot be reused for 7 days.
     await stack.pass(7 * day);
     await tasks.createQueue({ parent: location(queue), queue: { name: queue } });
     expect(await repair()).toEqual(repaired(stack, 'running', { checked: 1, rearmed: 1 }));
     const repairedAtMs = time.nowMs();
-    // Its task may be done by now.
+    // The recreated task may already have run.
     expect(await repair()).toMatchObject({ rearmed: 0, tooNew: 0, failed: 0 });
     await stack.pass(40 * day);
     expect(await outcomeOf(stack)).toEqual(cameAt(repairedAtMs));

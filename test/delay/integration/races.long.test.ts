@@ -9,15 +9,15 @@ const { time, open } = await delayStacks();
 const batch = searchSize({ usual: 20, search: 50 });
 const cancels = searchSize({ usual: batch, search: 1_000 });
 const newTimes = searchSize({ usual: batch, search: 200 });
-/** Less than a call may take: the calls that race see time go on too. */
+/** Shorter than a call's timeout, because the clock also advances for the racing calls. */
 const dueMs = 500;
-/** Turns of the event loop that a call waits at most: about as many as a release takes. */
+/** The most event-loop turns that a racing call waits: about as many as a release takes. */
 const turns = 300;
 
 /**
- * So many messages that become due while somebody calls; what each call was answered, and which
- * messages came. In each batch, one call is made before the release and one after it, so that both
- * outcomes occur however the races end.
+ * Races `call` against the release of each message. Returns the result of each call and the
+ * messages that arrived. In each batch, one call is made before the release and one after it, so
+ * that both outcomes occur however the races end.
  */
 async function raced<Answer>(
   batches: number,

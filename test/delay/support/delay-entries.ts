@@ -8,7 +8,7 @@ export const instruction = (changes: Partial<Instruction> = {}): Instruction => 
   ...changes,
 });
 
-/** An entry of the ledger that waits for its task. */
+/** A pending ledger entry, whose task has not run yet. */
 export const entry = (changes: Partial<DelayRecord> = {}): DelayRecord => ({
   v: 1,
   id: 'order 7',
@@ -36,7 +36,7 @@ export const entry = (changes: Partial<DelayRecord> = {}): DelayRecord => ({
   ...changes,
 });
 
-/** As the store gives it, so many ms after it was written, at 1,000 by its clock. */
+/** A stored entry that was written at 1,000 ms by the store's clock, and read `ageMs` later. */
 export const storedEntry = (
   changes: Partial<DelayRecord> = {},
   ageMs = 0,
@@ -47,7 +47,7 @@ export const storedEntry = (
   nowMs: 1_000 + ageMs,
 });
 
-/** What is to be delayed under the same id instead. */
+/** A request to schedule a different message under the id of `entry`. */
 export const wanted = (changes: Partial<RequestedEntry> = {}): RequestedEntry => ({
   id: 'order 7',
   dueAtMs: 95_000,

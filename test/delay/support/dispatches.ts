@@ -4,8 +4,8 @@ import { expect, onTestFinished } from 'vitest';
 import { type DelayStack, type delayStacks, hour } from './emulator-delay-layer.ts';
 
 /**
- * Stands in front of a release: keeps what it answered each dispatch, and loses so many of the
- * first answers.
+ * Middleware for the release service. Records the status of each dispatch, and drops the first
+ * `lost` responses.
  */
 export function watchedDispatches(lost = 0) {
   const statuses: number[] = [];
@@ -19,7 +19,10 @@ export function watchedDispatches(lost = 0) {
   return { parser, statuses, retries };
 }
 
-/** Posts to a release past its queue, and resolves with the status. */
+/**
+ * Returns a function that posts to the release service directly, bypassing the queue, and resolves
+ * to the status.
+ */
 export async function callsOf(app: Express) {
   const server = app.listen(0, '127.0.0.1');
   await new Promise((resolve) => server.once('listening', resolve));
@@ -39,12 +42,12 @@ export async function callsOf(app: Express) {
   };
 }
 
-/** What a test does with one message, and sees of it. */
+/** Helpers for tests that schedule and observe a single message. */
 export function oneMessage({
   time,
   emulator,
 }: Pick<Awaited<ReturnType<typeof delayStacks>>, 'time' | 'emulator'>) {
-  /** Lets time pass until so many tasks wait and no delivery is left. */
+  /** Advances time until `tasks` tasks are pending and no delivery is outstanding. */
   const armed = ({ until, subscription, pending, underWay }: DelayStack, tasks: number) =>
     until(
       () =>
@@ -57,10 +60,7 @@ export function oneMessage({
     );
   return {
     armed,
-    /**
-     * Publishes the message `k`, due in an hour, and resolves with that instant once its task
-     * waits.
-     */
+    /** Publishes the message `k`, due in an hour. Resolves to the due time once its task exists. */
     async scheduled(
       stack: DelayStack,
       attributes: Record<string, string>,
@@ -74,7 +74,10 @@ export function oneMessage({
   };
 }
 
-/** What came, by data, key and instant, and what is left anywhere. */
+/**
+ * The body, key and time of each released message, and the remaining dead letters, tasks and ledger
+ * entries.
+ */
 export const outcomeOf = async ({ came, letters, pending, ledger }: DelayStack) => ({
   came: (await came()).map(({ data, attributes, atMs }) => [
     `${data}`,
@@ -86,7 +89,7 @@ export const outcomeOf = async ({ came, letters, pending, ledger }: DelayStack) 
   entries: (await ledger.count('pending')) + (await ledger.count('releasing')),
 });
 
-/** Each of these instants brought the message once, and nothing is left of it. */
+/** The expected outcome: the message arrived once at each of these times, and nothing remains. */
 export const cameAt = (...atMs: readonly number[]) => ({
   came: atMs.map((instant) => ['body', 'k', instant]),
   letters: [],

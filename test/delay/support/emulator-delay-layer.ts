@@ -1,6 +1,6 @@
 /**
- * Real: both shells of the delay layer behind HTTP, in this process, and Google's clients.
- * Emulated: Pub/Sub, Firestore and Cloud Tasks, in a time that a test moves.
+ * Setup for the delay layer. The delay function and the release service run in this process behind
+ * HTTP, with Google's clients. Pub/Sub, Firestore and Cloud Tasks are emulated on a manual clock.
  */
 
 import { createServer, type RequestListener } from 'node:http';
@@ -41,21 +41,21 @@ export const minute = 60 * second;
 export const hour = 60 * minute;
 export const day = 24 * hour;
 
-/** Subscriptions that nobody uses end after 31 days otherwise. */
+/** Disables expiry. By default, an unused subscription is deleted after 31 days. */
 const unending = { expirationPolicy: {} };
 
 type Queue = NonNullable<
   Parameters<ReturnType<typeof cloudTasksClient>['createQueue']>[0]
 >['queue'];
 export type StackParts = {
-  /** How far the clock of function and release is ahead of the services'. */
+  /** How far the clock of the delay function and release service is ahead of the emulator's. */
   readonly skewMs?: number;
   readonly delay?: Partial<DelayParts>;
   readonly release?: Partial<ReleaseParts>;
   readonly queue?: Queue;
-  /** What is due goes back to the topic that it came from. */
+  /** Whether due messages are published back to their source topic. */
   readonly toSource?: boolean;
-  /** In front of the release. */
+  /** Middleware that runs before the release service. */
   readonly parser?: express.RequestHandler;
 };
 export type Came = {
@@ -63,12 +63,12 @@ export type Came = {
   readonly data: Buffer;
   readonly attributes: Record<string, string>;
   readonly orderingKey: string;
-  /** When it was published, by the service's clock. */
+  /** The publish time, by the emulator's clock. */
   readonly atMs: number;
 };
 export type DelayStack = Awaited<ReturnType<Awaited<ReturnType<typeof delayStacks>>['open']>>;
 
-/** A clock that is wrong, and goes as fast as the right one. */
+/** A clock with a constant offset of `skewMs`. */
 const skewed = (clock: Clock, skewMs: number): Clock => ({
   nowMs: () => clock.nowMs() + skewMs,
   monotonicMs: clock.monotonicMs,
@@ -90,8 +90,8 @@ async function served(listener: RequestListener) {
 }
 
 /**
- * The delay layer on one emulator whose time a test moves: its two shells behind HTTP, and real
- * clients between them.
+ * Runs the delay function and the release service behind HTTP, with real clients, on one emulator
+ * with a manual clock.
  */
 export async function delayStacks(options: EmulatorOptions = {}) {
   const time = manualTime();
@@ -117,7 +117,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     await front.close();
   });
 
-  /** Everything that comes to a topic from now on, in its order. */
+  /** Collects every message that is published to a topic from now on, in order. */
   const inbox = async (topic: string) => {
     await pubsub.topic(topic).get({ autoCreate: true });
     const subscription = `projects/${projectId}/subscriptions/${topic}-test`;
@@ -215,7 +215,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     await tasks.createQueue({ parent: location, queue: { ...settings, name: queue } });
     onTestFinished(async () => {
       apps.delete(queueId);
-      // Its tasks would otherwise be retried through all the time that later tests let pass.
+      // Otherwise the queue would keep retrying its tasks while later tests advance the clock.
       if (pending().length > 0) await tasks.deleteQueue({ name: queue });
       await pubsub.subscription(source).delete();
       await delayFunction.close();
@@ -223,7 +223,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
 
     const pending = () =>
       emulator.tasks.pending().filter(({ name }) => name.startsWith(`${queue}/`));
-    /** Resolves once nothing that is due now is under way any more. */
+    /** Resolves once all work that is currently due has finished. */
     const quiet = () =>
       vi.waitFor(
         async () => {
@@ -258,7 +258,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
       ),
       repair: createRepair(parts),
       underWay: () => underWay,
-      /** What has come to the final topic so far. */
+      /** The messages that have reached the final topic so far. */
       came: finals,
       letters,
       publish: (
@@ -271,12 +271,12 @@ export async function delayStacks(options: EmulatorOptions = {}) {
           attributes,
           ...(orderingKey !== undefined && { orderingKey }),
         }),
-      /** Lets time pass; what becomes due on the way has had its effect before time goes on. */
+      /** Advances time in steps, and lets the work that is due at each step finish first. */
       async pass(ms: number): Promise<void> {
         const untilMs = time.nowMs() + ms;
         for (;;) {
           await quiet();
-          // What nobody reads is kept for 7 days only.
+          // Reads the topics at each step, because unread messages are retained for only 7 days.
           await Promise.all(inboxes.map((read) => read()));
           const next = pending().find(({ dueAtMs }) => dueAtMs > time.nowMs());
           if (!next || next.dueAtMs > untilMs) break;
@@ -286,8 +286,8 @@ export async function delayStacks(options: EmulatorOptions = {}) {
         await quiet();
       },
       /**
-       * Waits for what takes real time. `tickMs` lets redeliveries come; time stands still during a
-       * request, so that none times out.
+       * Polls `check` in real time. Each poll advances the clock by `tickMs` to trigger
+       * redeliveries, except during a request, so that no request times out.
        */
       until: (check: () => unknown, { tickMs = 0 } = {}) =>
         vi.waitFor(

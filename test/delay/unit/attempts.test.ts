@@ -12,9 +12,7 @@ const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 const minute = 60_000;
 const day = 1_440 * minute;
 
-/**
- * An entry whose first task is due now, at a release for which the third attempt is the last one.
- */
+/** Sets up an entry whose first task is due now, and a release service with `maxAttempts: 3`. */
 async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
   const system = manualSystem();
   const ledger = memoryDelayLedger(system.clock);
@@ -32,7 +30,7 @@ async function setUp(inMs: number, release: Partial<ReleaseParts> = {}) {
   const waitMs = ({ scheduledForMs }: Task) => scheduledForMs - system.clock.nowMs();
   const only = world.task(0) ?? expect.fail();
   await system.time.advance(waitMs(only));
-  /** How long each task waits. */
+  /** The time until each task is due. */
   const waits = () => [...world.tasks.values()].map(waitMs);
   return { ...world, system, reading: failure, only, waits };
 }

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { calendar } from '../../../src/shared/backends/calendar.ts';
 
-/** The next occurrences of a pattern after an instant, which all are absolute. */
+/** The next `count` occurrences of a cron pattern after an instant, as UTC timestamps. */
 function occurrences(cron: string, timeZone: string, after: string, count: number): string[] {
   const found: string[] = [];
   let afterMs = Date.parse(after);
@@ -211,8 +211,8 @@ describe.each(machines)(
     });
 
     /**
-     * Berlin leaves out 2:00 to 3:00 on 29 March 2026 (1:00 UTC), and repeats it on 25 October
-     * (1:00 UTC).
+     * Berlin skips the hour from 2:00 to 3:00 on 29 March 2026 (1:00 UTC), and repeats that hour on
+     * 25 October (1:00 UTC).
      */
     test.each<[what: string, cron: string, after: string, next: string[]]>([
       [

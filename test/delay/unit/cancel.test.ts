@@ -17,7 +17,10 @@ const sent = ({ topics }: ReturnType<typeof setUpDelay>) =>
     attributes['ptk-key'],
     attributes['ptk-tombstone'],
   ]);
-/** A message that is delayed for 5 s under the id, published so many ms after the beginning. */
+/**
+ * A message with the delay id `order 7` and a delay of 5 s, published `publishedMs` after the
+ * start.
+ */
 const ordered = (
   key: string,
   publishedMs: number,
@@ -273,8 +276,8 @@ describe('messages under one id', () => {
     ).toEqual([
       ['a', '5', 'replaced'],
       ['z', '4', 'superseded'],
-      // Once more before the message: whoever replaced it may have died before its number was given
-      // back.
+      // The release repeats this tombstone, because the process that replaced the message may have
+      // died before publishing it.
       ['a', '5', 'replaced'],
       ['b', '6', undefined],
     ]);

@@ -4,7 +4,7 @@ import type { Delayed, Schedule } from '../../../src/shared/delay/client.ts';
 import type { DelayState } from '../../../src/shared/delay/ledger.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 
-/** Manual time begins with the year 2026. */
+/** The manual clock starts on 1 January 2026. */
 const nowMs = 1_767_225_600_000;
 const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 const draft = { data: Buffer.from('x'), key: 'k' };
@@ -273,7 +273,7 @@ describe('reschedule', () => {
 describe('list', () => {
   test('has every entry once over three pages, the earliest due first', async () => {
     const { delays } = setUp();
-    // 251 entries due in another order than they were made, and of which 20 share each instant.
+    // Schedules 251 entries out of due order. About 20 entries share each due time.
     for (let index = 0; index < 251; index++)
       await delays.schedule(draft, { id: `order ${index}`, inMs: ((index * 37) % 13) * 1_000 });
     const found = await listed(delays);

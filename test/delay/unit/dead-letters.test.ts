@@ -11,7 +11,7 @@ const refused = new ToolkitError('REFUSED', 'no');
 const down = new ToolkitError('STORE_UNAVAILABLE', 'the payload store is down');
 const data = Buffer.alloc(200_000, 7);
 
-/** A payload store that answers so many reads, and then none until it may answer more. */
+/** A payload store that serves `answers` reads, and then fails until `left.answers` is raised. */
 function failingStore(answers: number) {
   const stored = memoryPayloadStore();
   const left = { answers };
@@ -29,7 +29,7 @@ const byMessage = ({ delay }: World) =>
 const underId = ({ delays }: World) =>
   delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
 
-/** How many bytes each holds, under which key. */
+/** The size in bytes and the key of each dead letter. */
 const lettersOf = ({ kept }: World['deadLetters']) =>
   kept.map(({ message }) => [message.data.length, message.attributes['ptk-key']]);
 

@@ -114,7 +114,7 @@ describe('decideSchedule for a message', () => {
         decideSchedule(storedEntry({ instr: instruction({ content: 'a' }), ...changes }), again)
           .kind;
       expect([decided({ state: 'releasing' }), decided({ state: 'fired' })]).toEqual([kind, kind]);
-      // What did not go out gives way to the newest.
+      // An entry that has not been published is replaced by the newest message.
       expect([decided({ state: 'pending' }), decided({ state: 'cancelled' })]).toEqual([
         'write',
         'write',
@@ -250,10 +250,10 @@ describe('decideCancel and decideReschedule', () => {
     ['fired', {}, 'tooLate'],
     ['cancelled', { message: null }, 'cancelled'],
   ])('succeed only if the entry’s state allows: %s (%j)', (state, changes, kind) => {
-    // The lease is over: the run may have published all the same.
+    // The lease has expired, but its holder may already have published the message.
     const stored = storedEntry({ state, ...changes }, 60_000);
     const { record, nowMs } = stored;
-    // What is cancelled is cancelled again, from now on.
+    // Cancelling a cancelled entry succeeds, and updates the time of the cancellation.
     const cancels = kind !== 'tooLate';
     expect(decideCancel(stored, 'op')).toEqual({
       kind: cancels ? 'write' : kind,

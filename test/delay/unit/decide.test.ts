@@ -19,7 +19,7 @@ const publishTimeMs = 1_767_225_600_000;
 const day = 86_400_000;
 const rules: PlanRules = { defaultMs: 0, holdMs: 250, isLedgered: false };
 const delayed = (delayMs: number) => ({ 'ptk-delay-ms': String(delayMs) });
-/** A plan for a task, so many ms after the publish time. */
+/** The expected plan for a task that is due `dueMs` after the publish time. */
 const task = (
   dueMs: number,
   scheduledForMs = dueMs,
@@ -199,7 +199,8 @@ describe('queueOf', () => {
     const few = ids.slice(0, 2_200);
     const moved = few.filter((id) => taskQueueOf(id, queues) !== taskQueueOf(id, ten));
     expect(moved.filter((id) => taskQueueOf(id, queues) !== queues[10])).toEqual([]);
-    // An eleventh are 200; chance alone is further off than 41 once in three hundred times.
+    // The new queue's expected share is 200 ids. A random deviation of 41 or more has a probability
+    // of about 1 in 300.
     expect(moved.length).toBeGreaterThan(159);
     expect(moved.length).toBeLessThan(241);
   });
@@ -214,7 +215,7 @@ describe('queueOf', () => {
       (sum, queue) => sum + ((counts.get(queue) ?? 0) - 1_000) ** 2 / 1_000,
       0,
     );
-    // Nine degrees of freedom: chance alone is above 27.9 once in a thousand times.
+    // With nine degrees of freedom, chi-square exceeds 27.9 with a probability of 0.001.
     expect(chiSquare).toBeLessThan(27.9);
   });
 });

@@ -9,7 +9,7 @@ const malformed = (reason: string | RegExp = /./) =>
     message: typeof reason === 'string' ? reason : expect.stringMatching(reason),
   });
 
-/** Instants of RFC 3339, and the ms that they are. */
+/** RFC 3339 timestamps, with their values in epoch milliseconds. */
 const instants: [text: string, atMs: number][] = [
   ['2026-01-01T00:00:00Z', 1_767_225_600_000],
   ['2026-01-01T00:00:01.5Z', 1_767_225_601_500],
@@ -44,7 +44,7 @@ const instants: [text: string, atMs: number][] = [
   ['2017-01-01T00:59:60.25+01:00', 1_483_228_800_250],
 ];
 
-/** Durations of ISO 8601, and the ms that they last. */
+/** ISO 8601 durations, with their lengths in milliseconds. */
 const durations: [text: string, ms: number][] = [
   ['PT0S', 0],
   ['PT15M', 900_000],

@@ -12,8 +12,8 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 const never = { id: 'order 7', at: '9999-12-31T00:00:00Z' };
 
 /**
- * An entry for a usual "never", whose tasks have fired so often, each so many days late; and what
- * the queue is asked from then on.
+ * Schedules an entry for the year 9999, and runs `firedHops` of its intermediate tasks, each
+ * `lateDays` late. `asked` records the tasks that are looked up or removed afterwards.
  */
 async function setUp(firedHops: number, lateDays = 0) {
   const world = setUpDelay();
@@ -39,8 +39,8 @@ async function setUp(firedHops: number, lateDays = 0) {
 }
 
 /**
- * The same as version 0.1.0 left it: its hops were of 25 days, and all of one generation. The last
- * of them is due in a day.
+ * Sets up the same entry as version 0.1.0 left it, with hops of 25 days that all have the same
+ * generation. The last hop is due in a day.
  */
 async function setUpOld(hops: number) {
   const world = await setUp(0);

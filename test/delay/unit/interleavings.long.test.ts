@@ -10,7 +10,7 @@ import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 type Choose = (options: number) => number;
 type World = ReturnType<typeof setUpDelay>;
 
-/** Runs a world once for every way that its choices can go. */
+/** Runs a scenario once for every possible sequence of results of `choose`. */
 async function everyWay(run: (choose: Choose) => Promise<void>): Promise<number> {
   let way: { readonly chosen: number; readonly options: number }[] = [];
   for (let ways = 1; ; ways++) {
@@ -29,7 +29,10 @@ async function everyWay(run: (choose: Choose) => Promise<void>): Promise<number>
   }
 }
 
-/** Calls that wait to be let through, of whoever runs at the same time. */
+/**
+ * Wraps the delay layer's dependencies so that concurrent calls wait, and `choose` decides their
+ * order.
+ */
 function gates(world: World, choose: Choose, faults: number) {
   const waiting: (() => void)[] = [];
   let faultsLeft = faults;
@@ -40,7 +43,7 @@ function gates(world: World, choose: Choose, faults: number) {
       await passed();
       return call(...args);
     };
-  /** Applied; the caller hears so, or that nobody knows. */
+  /** Applies the call, and then either returns its result or simulates a lost response. */
   const unsure =
     <A extends unknown[], T>(call: (...args: A) => Promise<T>) =>
     async (...args: A): Promise<T> => {
@@ -62,7 +65,7 @@ function gates(world: World, choose: Choose, faults: number) {
     store: memoryRecordStore<never>(world.system.clock),
     deadLetters: world.deadLetters,
   };
-  /** One call after the other goes on, each of those that wait in its turn. */
+  /** Lets the waiting calls proceed one at a time, in the chosen order, until `work` ends. */
   const ended = async <T>(work: Promise<T>): Promise<T> => {
     let isDone = false;
     const done = work.finally(() => {
@@ -86,7 +89,7 @@ const draft = {
   attributes: { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' },
 };
 
-/** A message that is due, whose task is dispatched as often as told while somebody calls. */
+/** Races `call` against `dispatches` concurrent dispatches of a due message's task. */
 async function raced<T>(
   choose: Choose,
   dispatches: number,
@@ -107,7 +110,7 @@ async function raced<T>(
     Array.from({ length: dispatches }, (_, index) => dispatch(index + 1)),
   );
   const [answer, outcomes] = await ended(Promise.all([calling, dispatching]));
-  // A queue dispatches until a dispatch ends.
+  // Like a real queue, dispatches the task again for as long as the outcome is `busy`.
   for (let late = await ended(dispatch(9)); late.kind === 'busy'; late = await ended(dispatch(9)))
     await world.system.time.advance(60_000);
   const published = world.topics.filter(

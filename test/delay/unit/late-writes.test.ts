@@ -13,8 +13,8 @@ const draft = {
 const dueInMs = 20_000;
 
 /**
- * A message is scheduled, somebody calls around its due time, and its tasks are dispatched until
- * they end. One write of the ledger comes 11 s late: given up after ten, and applied while a
+ * Schedules a message, runs `call` around its due time, and dispatches its tasks until they end.
+ * One ledger write takes 11 s: the writer times out after 10 s, and the write is applied while a
  * release may still hold the entry.
  */
 async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) => Promise<T>) {
@@ -26,7 +26,7 @@ async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) =
   };
   const world = setUpDelay(shared, shared, shared);
   const startMs = clock.nowMs();
-  /** As callers and queues do. */
+  /** Retries while the store is unavailable, as callers and queues do. */
   const untilAnswered = async <A>(work: () => Promise<A>): Promise<A> => {
     for (;;) {
       try {

@@ -93,7 +93,7 @@ describe('a histogram of lateness', () => {
 
 describe('createLateness', () => {
   const hour = '2026-01-01T05';
-  /** Counters over a store that can fail, at 5 s past an hour. */
+  /** Lateness counters on a store that can fail. The clock starts 5 s after the full hour. */
   async function setUp(put: LatenessStore['put'] = async () => {}) {
     const system = manualSystem();
     await system.time.advance(Date.parse(`${hour}:00:05Z`) - system.time.nowMs());

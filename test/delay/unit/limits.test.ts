@@ -9,7 +9,7 @@ const inAYear = { id: 'order 7', inMs: 31_536_000_000 };
 const many = (count: number) =>
   Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
 
-/** What Pub/Sub takes just so, and what it refuses; `é` has two bytes. */
+/** For each Pub/Sub limit, the largest valid message and an invalid message. `é` is two bytes. */
 const limits: [
   string,
   allowed: Partial<Draft>,

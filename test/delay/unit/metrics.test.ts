@@ -9,7 +9,8 @@ import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 const context = { signal: new AbortController().signal };
 
 /**
- * The delay layer with numbers that go to the SDK, and one message of 5 s, with an id or without.
+ * The delay layer with OpenTelemetry metrics, and one message that is delayed by 5 s, with or
+ * without a delay id.
  */
 async function setUp(id?: string) {
   const { meter, reader } = sdk();

@@ -9,7 +9,7 @@ import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.t
 const context = { signal: new AbortController().signal };
 const hour = 3_600_000;
 
-/** A publisher of one invoice, and the delay layer behind its topic. */
+/** A publisher of messages about one invoice, and the delay layer that consumes its topic. */
 function setUp(attributes: Record<string, string>, parts: Parameters<typeof setUpDelay>[0] = {}) {
   const world = setUpDelay(parts);
   const { clock, time } = world.system;
@@ -17,7 +17,7 @@ function setUp(attributes: Record<string, string>, parts: Parameters<typeof setU
   const startMs = clock.nowMs();
   return {
     ...world,
-    /** @param due an hour of the day, or a delay */
+    /** @param due an hour of the day (`at`), or a delay in milliseconds (`ms`) */
     publish(data: string, due: { at: number } | { ms: number }) {
       published += 1;
       const when =
@@ -33,7 +33,7 @@ function setUp(attributes: Record<string, string>, parts: Parameters<typeof setU
         context,
       );
     },
-    /** Time passes, and each task is dispatched when it is due. */
+    /** Advances time, and dispatches each task when it is due. */
     async pass(hours: number) {
       const untilMs = clock.nowMs() + hours * hour;
       for (;;) {
@@ -149,7 +149,7 @@ describe('a dead letter that is published again by hand', () => {
     attributes: { ...own, 'ptk-target': 'elsewhere' },
   });
 
-  /** The letter, as Pub/Sub makes it after the last attempt, or the delay function. */
+  /** The dead letter's attributes, as written by Pub/Sub's policy or by the delay function. */
   async function letterBy(who: string): Promise<Record<string, string>> {
     if (who === 'Pub/Sub') return { ...own, ...policyAttributes };
     const { topics, delay, parts } = setUpDelay();

@@ -146,7 +146,7 @@ describe('a message that is due soon', () => {
 
   test('waits its full delay from receipt, despite clock skew', async () => {
     const { topics, delay, system } = setUpDelay();
-    // The function's clock is a minute ahead of the service's.
+    // The delay function's clock is a minute ahead of Pub/Sub's.
     await system.time.advance(60_000);
     const verdict = delay(delayed(250), context);
     await system.time.advance(249);

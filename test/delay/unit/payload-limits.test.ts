@@ -7,7 +7,7 @@ import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 const context = { signal: new AbortController().signal };
 const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
 
-/** The delay layer, and the calls that its payload store leaves without an answer. */
+/** The delay layer with a payload store whose listed methods never respond. */
 function setUp(...calls: (keyof PayloadStore)[]) {
   const store = memoryPayloadStore();
   const silent = new Set(calls);
@@ -28,7 +28,7 @@ const call = ({ delays }: World, data: Buffer) =>
   delays.schedule({ data, key: 'k' }, { id: 'order 7', inMs: 5_000 });
 const dispatch = ({ dispatched, task }: World) => dispatched(task(0) ?? expect.fail());
 
-/** What the work ends with, after so many ms and not before. */
+/** Expects `work` to settle after exactly `ms`, and returns its result or error. */
 async function endAfter({ system }: World, ms: number, work: Promise<unknown>) {
   let end: unknown;
   work.then(
@@ -51,7 +51,7 @@ describe('a payload store that does not respond', () => {
     message: `the ${what} of a payload gave no answer within ${ms} ms`,
   });
 
-  // A payload takes 96 bytes beside the data here, and a store is asked for 4 MB at a time.
+  // A payload here is 96 bytes larger than its data. The timeout grows by 10 s for each 4 MB.
   test.each([
     [100_000, 10_000],
     [3_999_904, 10_000],

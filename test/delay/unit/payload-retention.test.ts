@@ -8,13 +8,13 @@ import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 
 const day = 86_400_000;
-/** Manual time begins with the year 2026. */
+/** The manual clock starts on 1 January 2026. */
 const nowMs = Date.UTC(2026, 0, 1);
 const data = Buffer.alloc(100_000);
 const byId = { 'ptk-delay-id': 'order 7' };
 const context = { signal: new AbortController().signal };
 
-/** The delay layer, and for how long each put asks that a payload is kept. */
+/** The delay layer with a payload store that records the retention time of each put. */
 function setUp() {
   const store = memoryPayloadStore();
   const keptMs: number[] = [];

@@ -10,7 +10,10 @@ const day = 86_400_000;
 const [old, fresh] = ['projects/p/locations/l/queues/old', 'projects/p/locations/l/queues/new'];
 const draft = { data: Buffer.from('x'), key: 'k' };
 
-/** Scheduled while there was another queue, which takes no new tasks since. */
+/**
+ * `delays` schedules on the old queue. The release service, `repair` and `delaysSince` use only the
+ * new queue.
+ */
 function setUp() {
   const world = setUpDelay({}, { queues: [fresh], calendar: plainCalendar }, { queues: [old] });
   const since = setUpDelay({}, {}, { ...world.parts, queues: [fresh] });
@@ -43,7 +46,7 @@ describe('a draining queue', () => {
     await system.time.advance(18 * day);
     expect(await release(first)).toEqual({ kind: 'hop', hop: 1 });
     expect(waiting()).toEqual([[fresh, 36 * day]]);
-    // Its answer was lost.
+    // Dispatches the first task again, as the queue does after a lost response.
     expect(await dispatched(first, 2)).toEqual({ kind: 'ended' });
     await system.time.advance(18 * day);
     expect(await repair()).toMatchObject({ checked: 1, rearmed: 0, tooNew: 0 });

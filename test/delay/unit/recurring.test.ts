@@ -17,7 +17,7 @@ const unreadable: Calendar = {
 };
 const setUp = () => setUpDelay({}, { calendar }, { calendar });
 
-/** Scheduled at midnight, with each of its tasks dispatched so many ms after it is due. */
+/** Schedules a recurring message at midnight, and dispatches each task with the given lateness. */
 async function run(schedule: Schedule, latenessMs: readonly number[]) {
   const world = setUp();
   await world.delays.schedule(draft, { id: 'order 7', ...schedule });
@@ -116,7 +116,7 @@ describe('a recurrence', () => {
   ])('%s fires daily although a service schedules it again every 20 h', async (_, schedule) => {
     const { delays, system, task, tasks, release, topics } = setUp();
     for (let start = 0; start <= 6; start++) {
-      // Every other one is another version of the service, whose message has changed.
+      // Every second start is a new version of the service, with a different message.
       await delays.schedule(
         { data: Buffer.from(`version ${start >> 1}`) },
         { id: 'order 7', ...schedule },

@@ -14,7 +14,7 @@ const context = { signal: new AbortController().signal };
 const later = new ToolkitError('SERVICE_UNAVAILABLE', 'later');
 const delayed = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
 const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
-/** A task's body as the wire has it. */
+/** A serialized task body. */
 const body = (changes: object = {}): string =>
   JSON.stringify({
     v: 1,
@@ -233,7 +233,8 @@ describe('a large message', () => {
 
   test('is stored outside the task only if it does not fit', async () => {
     const { bodies, delay } = setUpDelay(unentered);
-    // In base64 84,920 and 84,924 bytes, beside 80 of its attributes; a task carries 85,000.
+    // In base64, the two payloads take 84,920 and 84,924 bytes, and the attributes take 80 more.
+    // The limit for a task is 85,000 bytes.
     await delay(testMessage({ data: Buffer.alloc(63_690), attributes: delayed }), context);
     await delay(
       testMessage({
@@ -275,7 +276,7 @@ describe('a large message', () => {
         reason: 'payloadMissing',
       });
     expect(topics).toEqual([]);
-    // What is left of it is the body of its task.
+    // The dead letter contains the task's body, which is all that remains of the message.
     expect(deadLetters.kept).toMatchObject([
       { message: { data: Buffer.from(only.body), attributes: {} }, reason: 'payloadMissing' },
     ]);
@@ -284,7 +285,7 @@ describe('a large message', () => {
     );
   });
 
-  // Its key and origin take 61 bytes, and 64 are left for what its release adds.
+  // The key and origin attributes take 61 bytes, and 64 are reserved for those added on release.
   test.each([
     [9_999_875, 'scheduled'],
     [9_999_876, 'tooLarge'],

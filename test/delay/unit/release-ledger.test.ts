@@ -12,7 +12,7 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 const number = { 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' };
 const day = 86_400_000;
 
-/** Delayed for 5 s under the id `order 7`. */
+/** Schedules a message with the id `order 7` and a delay of 5 s. */
 async function setUp(
   given: { attributes?: Record<string, string>; data?: Buffer } = {},
   release: Parameters<typeof setUpDelay>[1] = {},
@@ -24,7 +24,7 @@ async function setUp(
   return { ...world, only, stateOf };
 }
 
-/** What was published where, and in place of which number. */
+/** The topic, key and tombstone reason of each published message. */
 const sent = (topics: [string, OutgoingMessage][]) =>
   topics.map(([topic, { attributes }]) => [
     topic,
@@ -122,7 +122,7 @@ describe('a task of the ledger', () => {
 });
 
 describe('a task whose ledger entry has changed', () => {
-  /** The task of one ledger, dispatched where there is another one. */
+  /** Dispatches a task to a release service that uses a different ledger. */
   const dispatchedElsewhere = async (task: Task, other: ReturnType<typeof setUpDelay>) => {
     const found = await other.dispatched(task);
     return { found, sent: sent(other.topics), letters: other.deadLetters.kept };
@@ -133,7 +133,8 @@ describe('a task whose ledger entry has changed', () => {
     async (which) => {
       const { only } = await setUp({ attributes: number });
       const other = setUpDelay();
-      // Ids count in each world alone, and an incarnation is one of them.
+      // Each setup generates ids from its own counter. Scheduling another entry first gives `order
+      // 7` a different incarnation id.
       if (which !== 'none')
         for (const id of ['order 6', 'order 7'])
           await other.delays.schedule({ ...draft, key: 'l' }, { id, inMs: 5_000 });

@@ -14,7 +14,7 @@ const found = (counts: Partial<Repaired>, state = 'running') => ({
   ...counts,
 });
 
-/** Delayed for an hour, a minute ago. */
+/** Schedules a message, by default for an hour later, and then advances the clock by a minute. */
 async function setUp(inMs = 60 * minute) {
   const world = setUpDelay();
   await world.delays.schedule(draft, { id: 'order 7', inMs });
@@ -31,7 +31,7 @@ describe('a repair', () => {
     expect([tasks.size, names.size]).toEqual([1, 2]);
     expect(task(0)?.scheduledForMs).toBe(only.scheduledForMs);
     await system.time.advance(59 * minute);
-    // The older task was there all the same.
+    // The original task turns out to exist after all. Its dispatch does nothing.
     expect(await dispatched(only)).toEqual({ kind: 'ended' });
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
     expect([topics.length, await delays.get('order 7')]).toMatchObject([
@@ -169,7 +169,7 @@ describe('a repair', () => {
     await system.time.advance(agoMs);
     expect(await repair()).toEqual(found({ checked: 1, rearmed, tooNew: 1 - rearmed }));
     if (rearmed === 0) return;
-    // It may have published: a cancel is too late all the same.
+    // The message may already have been published, so cancelling is still too late.
     expect(await delays.cancel('order 7')).toEqual({ outcome: 'tooLate' });
     expect(await release(task(0))).toEqual({ kind: 'published', messageId: 'out-0' });
     expect([topics.length, (await delays.get('order 7'))?.state]).toEqual([1, 'fired']);

@@ -24,7 +24,8 @@ const numbers = ({ topics }: World) =>
   topics.map(([, { attributes }]) => [Number(attributes['ptk-seq']), attributes['ptk-tombstone']]);
 
 /**
- * Another client of the same ledger, in front of whose first write something happens, or behind it.
+ * A second client of the same ledger. `happens` runs before the client's first write, or after that
+ * write, whose response is then lost.
  */
 function interrupted(
   world: World,

@@ -176,8 +176,8 @@ test('a dead-lettered tombstone creates no further tombstone', async () => {
 });
 
 /**
- * Topics that have delay functions, each with its release: whatever is published to one of them is
- * delivered, and every task runs.
+ * Simulates several topics, each with a delay function and a release service. Every message
+ * published to these topics is delivered, and every task runs.
  */
 async function goingRound(
   functions: Record<string, Partial<DelayParts> & { finalTopic: string }>,

@@ -4,7 +4,7 @@ import { describe, expect, test } from 'vitest';
 import { searchSize } from '../../support/runner/seed.ts';
 import { demoArgs, runDemo } from '../support/run-demo.ts';
 
-/** The processes of a group that are still there. */
+/** The ids of the live processes in a process group. */
 const groupOf = (leader: number): string[] =>
   readdirSync('/proc').filter((pid) => {
     try {
@@ -16,7 +16,7 @@ const groupOf = (leader: number): string[] =>
     }
   });
 
-/** Longer than a demo that gives up: it says what is missing. */
+/** The timeout exceeds the demo's own, so that a stuck demo can report what is missing. */
 describe('demo', { timeout: 600_000 }, () => {
   test.each(searchSize({ usual: ['SIGINT'], search: ['SIGTERM', 'SIGINT'] }))(
     'ended by %s it leaves no process behind',
@@ -27,7 +27,7 @@ describe('demo', { timeout: 600_000 }, () => {
       });
       const leader = child.pid ?? 0;
       const ended = new Promise((resolve) => child.once('exit', resolve));
-      // The first line of progress: the whole stack is up.
+      // The first progress line means that the whole stack is running.
       await new Promise((resolve) => child.stderr.once('data', resolve));
       expect(groupOf(leader).length).toBeGreaterThan(4);
       process.kill(leader, signal);

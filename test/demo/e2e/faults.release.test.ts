@@ -5,7 +5,7 @@ import { runDemo, webhooks } from '../support/run-demo.ts';
 
 const onPostgres = ['--store', 'postgres'];
 
-/** Longer than a demo that gives up: it says what is missing. */
+/** The timeout exceeds the demo's own, so that a stuck demo can report what is missing. */
 describe('demo', { timeout: 600_000 }, () => {
   test.each(searchSize<[string[]][]>({ usual: [[onPostgres]], search: [[[]], [onPostgres]] }))(
     '%j: with faults and a kill -9 every webhook has its effect once, in order and on time',

@@ -8,7 +8,7 @@ const messages = ['1', '2', '3', '4', '5'].map((text) => ({
   attributes: { 'ptk-seq': text },
 }));
 
-/** Publishes the five messages as often as asked. */
+/** Publishes the five messages `requests` times. */
 async function published(chaos: number, requests: number) {
   const recording = recordingPublisher();
   const unruly = unrulyPublisher(recording, chaos, seededRandom(1));

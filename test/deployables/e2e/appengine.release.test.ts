@@ -18,7 +18,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** Takes connections, and hands them on to an address where one is given. */
+/** A TCP server that counts connections, and proxies them to `onward` if that is given. */
 async function listening(onward?: string) {
   let connections = 0;
   const server = createServer((socket) => {

@@ -26,7 +26,7 @@ let ran: string[] = [];
 const started: Deployed[] = [];
 
 const readOr = (path: string) => readFile(path, 'utf8').catch(() => '');
-/** Killed, and started again with nothing stored. */
+/** Kills Redis and restarts it without data. */
 const emptyRedis = async () => {
   await redis.kill();
   await redis.restart();
@@ -82,7 +82,7 @@ describe('functions/dedup', () => {
     expect(ran).toEqual(['{"id":7,"a":1}']);
   });
 
-  // Its store is asked once in 5 s.
+  // The readiness probe caches its store check for 5 s.
   test('STORE=redis: readiness fails while Redis is down, and liveness does not', async () => {
     const { url } = await start({ STORE: 'redis', CONSUMER: 'probed' });
     const probes = () =>
@@ -154,7 +154,7 @@ describe('functions/dedup', () => {
   test('DEDUP_EFFECTS=external: after a crash, reconcile is called instead of the handler', async () => {
     const [runs, asked] = [join(folder, 'runs'), join(folder, 'asked')];
     const module = join(folder, 'charge.cjs');
-    // As TypeScript compiles a module to CommonJS.
+    // The module has the form in which TypeScript compiles to CommonJS.
     await writeFile(
       module,
       `Object.defineProperty(exports, '__esModule', { value: true });
@@ -202,7 +202,7 @@ describe('functions/dedup', () => {
       );
   });
 
-  // The last: it leaves the others without a Redis.
+  // This test must run last, because it leaves Redis stopped.
   test.each([
     ['closed', 503, []],
     ['open', 204, ['x']],

@@ -63,7 +63,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** A message of attributes only. */
+/** A CloudEvent in binary mode, whose message has attributes but no data. */
 const binary = {
   headers: {
     'ce-id': 'ce-1',
@@ -207,7 +207,7 @@ describe('functions/dedup', () => {
     reset();
     answers = [500];
     const statuses: number[] = [];
-    // Eventarc's part: it calls the function and answers its subscription.
+    // Simulates Eventarc: calls the function, and acks the push whatever the function responds.
     const trigger = createServer(async (request, response) => {
       const chunks: Buffer[] = [];
       for await (const chunk of request) chunks.push(chunk);

@@ -20,7 +20,7 @@ import { startRedisServer } from '../../support/servers/redis-server.ts';
 const root = join(import.meta.dirname, '../../..');
 const projectId = 'ptk-loaded';
 const location = `projects/${projectId}/locations/local`;
-/** In the checkout, so that what is in it finds the packages. */
+/** The folder is inside the checkout, so that its files can resolve the installed packages. */
 const folder = mkdtempSync(join(root, '.dist-loaded-'));
 const written = (name: string, text: string) => {
   writeFileSync(join(folder, name), text);
@@ -79,7 +79,10 @@ const heavy =
   /node_modules\/(@google-cloud\/(?!functions)[^/]+|@grpc|@redis|@opentelemetry|google-[^/]+|protobufjs|json-p3)\//;
 type Target = Parameters<typeof startFunction>[0] | 'appengine';
 
-/** After a message and its duplicate; of the release, after its warm-up. */
+/**
+ * Reports what a deployable has loaded after a message and its duplicate, or, for the App Engine
+ * service, after its warm-up request.
+ */
 async function loadedBy(target: Target, own: Env) {
   const env = { ...common, ...own };
   const { url, log, kill } = await (target === 'appengine'

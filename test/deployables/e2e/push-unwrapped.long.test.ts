@@ -56,8 +56,8 @@ afterAll(async () => {
 });
 
 /**
- * Publishes to a subscription of its own, which pushes without a wrapper; resolves once all of it
- * is acked.
+ * Publishes the messages to a new subscription with unwrapped push delivery. Resolves once all of
+ * them are acked.
  */
 async function pushed(
   topic: string,

@@ -26,7 +26,7 @@ let url: string;
 let onCall = async (_data: string) => {};
 const effects: string[] = [];
 
-/** What the platform does when it takes an instance away. */
+/** Sends SIGTERM, as the platform does when it stops an instance. Resolves to the exit code. */
 async function terminate(process: ChildProcess): Promise<number | null> {
   const ended = new Promise<number | null>((resolve) => process.once('exit', resolve));
   process.kill('SIGTERM');
@@ -88,7 +88,7 @@ test('conformance 95: requests interrupted by SIGTERM are redelivered and take e
   onCall = async (data) => {
     underWay.push(data);
     if (underWay.length === 2) bothRun.open();
-    // The first instance ends before it hears of an effect, and so there is none.
+    // The first instance's two calls never complete, so they have no effect.
     if (underWay.length <= 2) await new Promise(() => {});
     if (underWay.length === 4) bothDone.open();
   };

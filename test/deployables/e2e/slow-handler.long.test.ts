@@ -7,7 +7,7 @@ import { type Deployed, startFunction } from '../../support/processes/deployable
 import { untilAcked } from '../../support/servers/backend.ts';
 
 const projectId = 'ptk-slow';
-/** The least that a subscription takes, and what Eventarc's has. */
+/** The shortest ack deadline that Pub/Sub allows, which Eventarc's subscriptions use. */
 const ackDeadlineMs = 10_000;
 
 let emulator: Emulator<ManualTime>;
@@ -15,7 +15,7 @@ let pubsub: PubSub;
 let sink: Server;
 let plain: Deployed;
 let dedup: Deployed;
-/** Calls that wait for their answer, in the order they came. */
+/** The sink's pending responses, in order of arrival. */
 let held: ServerResponse[] = [];
 let onCall = () => {};
 const calledTimes = (times: number) =>
@@ -72,8 +72,8 @@ async function publishTo(name: string, { url }: Deployed): Promise<void> {
 }
 
 /**
- * How often the emulator has pushed to a subscription. Unlike a call of the sink, this is known as
- * soon as an advance returns.
+ * The number of pushes to a subscription. Unlike the sink's call count, this number is up to date
+ * as soon as `advance` returns.
  */
 const deliveriesTo = (name: string) =>
   emulator.pubsub
@@ -90,7 +90,7 @@ describe('a handler that takes longer than the ack deadline', () => {
     expect([deliveriesTo('plain'), held.length]).toEqual([1, 1]);
     await emulator.time.advance(1);
     await calledTimes(2);
-    // Nobody has answered yet: both run.
+    // Neither call has a response yet, so both are running concurrently.
     expect(held).toHaveLength(2);
     for (const response of held) response.end();
     await untilAcked(emulator, projectId, 'plain');

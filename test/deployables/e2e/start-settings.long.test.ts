@@ -19,8 +19,8 @@ const starts = {
   route: startRoute,
 } as const;
 /**
- * What the function of that name does in its process before it listens, done in this one: a process
- * takes a second to start.
+ * Runs the startup steps that the named function runs before it listens. They run in this process,
+ * because a child process takes a second to start.
  */
 const startHere = (name: Name, env: Record<string, string>) =>
   starts[name](env, import.meta.dirname).then(() => ({ kill: () => Promise.resolve() }));

@@ -11,7 +11,7 @@ const fail = () => {
   throw new Error('not caught');
 };
 
-/** Is worked off outside of every call, as the answers on a connection of a pool are. */
+/** Callbacks that run outside any request's async context, like those of a pooled connection. */
 const queue: (() => unknown)[] = [];
 const { port1: worker, port2: waker } = new MessageChannel();
 worker.on('message', () => queue.shift()?.());
@@ -64,7 +64,7 @@ const ways: Readonly<Record<string, Way>> = {
 // biome-ignore lint/suspicious/noThenProperty: it must be a thenable.
 const lazy = { then: () => setImmediate(fail) };
 
-/** A module sink that does what the attribute `does` names. */
+/** A module sink whose behaviour is selected by the message attribute `does`. */
 export default ({ attributes }: Message, context: Context) =>
   attributes.does === 'thenable'
     ? lazy

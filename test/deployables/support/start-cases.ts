@@ -9,7 +9,7 @@ const account = { RELEASE_ACCOUNT: 'tasks@p.iam.gserviceaccount.com' };
 
 export type Name = Parameters<typeof startFunction>[0];
 
-/** The sentence with which a deployable refuses to start. */
+/** Returns the error message with which a deployable refuses to start. */
 export async function refusal(start: Promise<{ kill(): Promise<void> }>): Promise<string> {
   const error = await start.then(
     async (running) => {

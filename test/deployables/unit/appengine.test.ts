@@ -22,7 +22,7 @@ type Given = {
   readonly isReady?: () => Promise<boolean>;
 };
 
-/** An app on a free port whose release answers or fails so. */
+/** Serves the app on a free port, with a fake release that returns or throws `outcome`. */
 async function setUp({
   outcome = { kind: 'published', messageId: '7' },
   release: given,

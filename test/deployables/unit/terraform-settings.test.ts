@@ -22,8 +22,8 @@ const definitions = JSON.parse(readFileSync(`${terraformFolder}firestore.indexes
 const textOf = (file: string) => readFileSync(terraformFolder + file, 'utf8');
 
 /**
- * Upper-case names that are given a value: `NAME = …` or `"NAME" => …` in an expression, or a key
- * of an object.
+ * Finds the upper-case names that are assigned a value: `NAME = …` or `"NAME" => …` in an
+ * expression, or the key of an object.
  */
 function namesGiven(value: unknown): string[] {
   if (typeof value === 'string')
@@ -48,7 +48,7 @@ describe('Terraform', () => {
     const there = [...configurations.keys()].flatMap(
       (file) => /^modules\/(\w+)\//.exec(file)?.[1] ?? [],
     );
-    // Users call that one themselves.
+    // Users call the module `library` themselves.
     expect([...new Set([...called, 'library'])].sort()).toEqual([...new Set(there)].sort());
     expect([...new Set(there)].sort()).toEqual(
       [

@@ -142,7 +142,7 @@ describe('createOnce', () => {
 
 describe('when the outcome of a create is unknown', () => {
   type Answer = 'made' | 'lost' | 'aborted' | 'failed' | 'silent';
-  /** A reference whose creates are answered in the order given, the last one for ever. */
+  /** A fake document reference whose creates get these outcomes in order. The last one repeats. */
   function faulty(...answers: Answer[]) {
     let stored: object | undefined;
     const ref = {

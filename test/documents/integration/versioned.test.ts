@@ -23,7 +23,7 @@ function setUp() {
   const { client, projectId } = databases.open();
   const db = client();
   const account = db.doc('accounts/a');
-  /** Each with a client of its own, as a process has. */
+  /** Creates a consumer with its own client, as a separate process would have. */
   const consumer = (name = 'c') =>
     createVersioned<Account>({
       consumer: name,
@@ -31,7 +31,8 @@ function setUp() {
       documentOf,
       system,
       log: silentLog,
-      // More than the events of any test here: each conflict means that another one was applied.
+      // Exceeds the number of events in any test here. Each conflict means that another event was
+      // applied.
       options: { conflictTries: 40 },
     });
   return {
@@ -101,7 +102,8 @@ describe.concurrent('dedup inside the updated document, on firestore', () => {
   ] as const)(
     'an event is applied once despite the commit fault %s, %i times',
     async (kind, times) => {
-      // Before the first wait: after it nobody knows which of the tests at once asks.
+      // On Google's emulator, this getter marks the test as not run. It must precede the first
+      // `await`, after which the current test among the concurrent tests is unknown.
       const { faults } = databases.emulator;
       const { projectId, account, consumer, stored } = setUp();
       await account.set({ balance: 5 });

@@ -2,8 +2,8 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
 /**
- * A Firestore with one document, reached by HTTP, that tells a conflict as the bare status 409: a
- * proxy or an older server does, and a client with `preferRest` takes it for contention.
+ * A fake Firestore REST server with one document. Like a proxy or an older server, it reports a
+ * conflict as a bare 409, which a client with `preferRest` treats as contention.
  */
 export async function startFirestoreByHttp(name: string, fields: object) {
   const time = '2026-01-01T00:00:00.000001Z';

@@ -5,7 +5,7 @@ import { differingFields } from '../../../src/documents/create-once.ts';
 const db = new Firestore({ projectId: 'p' });
 const other = new Firestore({ projectId: 'p' });
 
-/** Of a class that is not ours, as a second copy of the client has. */
+/** A timestamp class like that of a second copy of the Firestore client. */
 class OtherTimestamp {
   readonly seconds: number;
   readonly nanoseconds: number;

@@ -7,7 +7,7 @@ import {
   processedEventsFault,
 } from '../../../src/documents/versioned.ts';
 
-/** `a100` is the event `a` of the instant 100. */
+/** Parses a list of events. For example, `a100` is the event `a` at time 100. */
 const listed = (text: string) =>
   text
     .split(' ')
@@ -155,7 +155,7 @@ describe('decideEvent', () => {
     const instants = [300, 100, 100, 200, 100, 300, 200, 200, 100, 300, 300, 100];
     let before = noEvents;
     const outcomes = new Map<number, string[]>();
-    // Three deliveries of twelve events, the second and third in other orders.
+    // Delivers twelve events three times, each time in a different order.
     for (const step of [1, 5, 7]) {
       for (let turn = 0; turn < 12; turn++) {
         const event = (turn * step) % 12;
@@ -171,7 +171,7 @@ describe('decideEvent', () => {
     }
     for (const kinds of outcomes.values()) {
       expect(kinds).toHaveLength(3);
-      // It ran once, or every copy of it is a dead letter.
+      // Each event either ran exactly once, or all of its copies were dead-lettered as too old.
       expect(kinds.filter((kind) => kind === 'run').length).toBe(kinds.includes('run') ? 1 : 0);
       if (!kinds.includes('run')) expect(new Set(kinds)).toEqual(new Set(['tooOld']));
     }

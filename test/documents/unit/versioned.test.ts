@@ -35,7 +35,7 @@ function setUp(parts: Partial<VersionedParts<Account>> = {}) {
     system,
     documents,
     versioned,
-    /** Applied to the end of all pauses. */
+    /** Delivers a message, and advances the clock through all back-offs. */
     deliver: (message = payment('k', 1_000), apply = adding) =>
       settled(system, versioned(apply)(message, context())),
     balance: async () => (await documents.load('a'))?.data.balance,
@@ -45,7 +45,7 @@ function setUp(parts: Partial<VersionedParts<Account>> = {}) {
 
 type Fault = 'answer-lost' | 'failed' | 'conflict' | 'none';
 
-/** Documents whose saves go wrong in the order given, the last one for ever. */
+/** In-memory documents whose saves fail with `faults` in order. The last fault repeats. */
 function faulty(...faults: Fault[]): Documents & { saves: number } {
   const kept: Documents = memoryVersionedDocuments();
   const documents = {

@@ -6,13 +6,16 @@ import { consolePages } from '../support/console-page.ts';
 
 const { emulator, connectedAnew } = connections();
 afterEach(() => emulator().reset());
-// A line for each action.
+// Silences the log line that the console writes for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
 afterAll(() => void vi.restoreAllMocks());
 
 const page = 'dead-letters?subscription=dead-letters';
 
-/** Two payments under one key: the first one is done, and the other a dead letter. */
+/**
+ * Publishes two different payments with one key. The first is handled, and the second is
+ * dead-lettered.
+ */
 async function conflict() {
   const ptk = await connectedAnew();
   const { got, handle, until } = recorder();

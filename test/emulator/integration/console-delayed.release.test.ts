@@ -13,11 +13,11 @@ const { emulator, backlog, connected, connectedAnew, withQueue } = connections({
   time: manualTime(Date.UTC(2026, 0, 1)),
 });
 afterEach(() => emulator().reset());
-// A line for each action.
+// Silences the log line that the console writes for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
 afterAll(() => void vi.restoreAllMocks());
 
-/** A message that is due in two hours, and the page about it. */
+/** Publishes a message that is due in two hours, and returns the path of its console page. */
 async function delayedCall() {
   const ptk = await connectedAnew();
   const { got, handle, until } = recorder();
@@ -88,7 +88,7 @@ describe('a delayed message, from its page', () => {
       text: expect.stringContaining('2026-01-31'),
     });
     await advance(30 * 24 * hourMs - 1);
-    // The backlog too: a message that was released may not have reached the handler yet.
+    // Also checks the backlog, because a released message may not have reached the handler yet.
     expect([backlog('reminders'), got]).toEqual([0, []]);
     await advance(1);
     await until(1);
@@ -101,7 +101,7 @@ describe('a delayed message, from its page', () => {
     else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
-    // Until then its task may still be on its way.
+    // Until the clock advances, the message's task may still be in flight.
     await advance(60_000);
     expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
     await advance(2 * hourMs);
@@ -141,7 +141,7 @@ describe('a delayed message, from its page', () => {
       text: 'The message was cancelled.',
     });
     await advance(3 * hourMs);
-    // The backlog too: a message that was released may not have reached the handler yet.
+    // Also checks the backlog, because a released message may not have reached the handler yet.
     expect([backlog('reminders'), got]).toEqual([0, []]);
   });
 

@@ -11,13 +11,13 @@ const {
   connectedAnew,
 } = connections({ time: manualTime(startMs) });
 afterEach(() => emulator().reset());
-// A line for each action.
+// Silences the log line that the console writes for each action.
 beforeAll(() => void vi.spyOn(process.stderr, 'write').mockImplementation(() => true));
 afterAll(() => void vi.restoreAllMocks());
 
 const pagesOf = (path = '') => consolePages(`http://${emulator().tasks.address}/console/${path}`);
 
-/** One subscriber of `orders`, and the pages about its project. */
+/** Subscribes to `orders` in a new project, and returns the console's pages. */
 async function shop() {
   const ptk = await connectedAnew();
   const { got, handle, until } = recorder();
@@ -100,7 +100,7 @@ describe('the console on an emulator', () => {
     await program.publish('orders', { key: 'other', text: 'other', delayMs: 60_000 });
     await emulator().time.advance(60_000);
     await until(1);
-    // Moving on before the ack would end the leases of the message that is being handled.
+    // Advancing the clock before the ack would expire the leases of the running message.
     await expect.poll(() => backlog('worker')).toBe(0);
     await emulator().time.advance(7_139_999);
     expect(backlog('worker')).toBe(0);

@@ -84,7 +84,7 @@ describe('the HTTP side of the emulator', () => {
       body: '{"seed":42,"rules":1}',
     });
     const pubsub = pubsubClient({ name: 'embedded', address: addresses[0] ?? '' }, 'ptk-http');
-    // Applied, its answer lost, and tried again by the client.
+    // The topic is created, the response is lost, and the client's retry finds the topic.
     await expect(pubsub.createTopic('lost')).rejects.toThrow('ALREADY_EXISTS');
     await pubsub.close();
     expect(JSON.parse((await ask('GET', '/faults')).body)).toMatchObject({

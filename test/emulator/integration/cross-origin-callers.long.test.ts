@@ -15,7 +15,7 @@ const topic = 'projects/shop/topics/orders';
 const backlog = '{"messages":1}';
 let emulator: Emulator<ManualTime>;
 
-/** `fetch` sets neither Host nor Origin. */
+/** Sends a request with `node:http`, because `fetch` cannot set the Host and Origin headers. */
 function send(
   address: string,
   method: string,
@@ -64,7 +64,7 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.close());
 
-/** Everything that changes something, as a form or a script of a page can send it. */
+/** Every request that changes state, in a form that a web page's form or script can send. */
 const changes = [
   ['POST', '/reset', ''],
   ['POST', '/shutdown', ''],
@@ -75,7 +75,7 @@ const changes = [
   ['POST', `/v1/${topic}:publish`, '{"messages":[{"data":"eA=="}]}'],
 ] as const;
 
-/** What the browser of a developer says of a page that the developer visits. */
+/** The headers that a developer's browser sends on behalf of each kind of page. */
 const pages = {
   'a page of another site': (address: string) => ({
     host: address,

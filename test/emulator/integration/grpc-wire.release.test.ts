@@ -25,7 +25,7 @@ function frame(message: Buffer, flag = 0, bytes = message.length): Buffer {
 }
 const hello = frame(note('hello'));
 
-/** `One` echoes; the test itself is the handler of `Many`. */
+/** Starts a gRPC server. `One` echoes its request, and the test handles calls to `Many` itself. */
 async function start() {
   const One = vi.fn<ServedMethod['handle']>((call, answer) => answer(null, call.request ?? {}));
   const { promise: many, resolve: Many } = Promise.withResolvers<WireCall>();
@@ -260,7 +260,7 @@ describe('a gRPC call', () => {
 
   test('is cancelled at its deadline, and is not OK while answers are unsent', async () => {
     const { open, many } = await start();
-    // `Date` is frozen, so the deadline cannot pass before the answers are written.
+    // `Date` is frozen, so the deadline cannot pass before the responses are written.
     vi.setSystemTime(Date.now());
     onTestFinished(() => void vi.useRealTimers());
     const { read } = open('Many', { 'grpc-timeout': '20m' });
@@ -316,7 +316,8 @@ describe('a gRPC call', () => {
 
   test('of a burst ends its microtasks before the next is handled', async () => {
     const { roundTrip, One } = await start();
-    // What comes with the preface of a connection is read in one callback.
+    // Opens the connection first, because data that arrives with the HTTP/2 preface is read in a
+    // single callback.
     await roundTrip();
     const handledByThen = new Set<number>();
     One.mockImplementation((_, answer) => {

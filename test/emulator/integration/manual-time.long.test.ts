@@ -2,7 +2,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 
-/** Stops the thread without using a core, as a busy machine does. */
+/** Blocks the thread without using CPU, to simulate a busy machine. */
 const stall = (ms: number) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 
 test('an advance waits for tracked work although the process stalls for longer than the 250 ms of its patience', async () => {

@@ -27,7 +27,7 @@ const targetsOf = (service: 'pubsub' | 'firestore') =>
 const anyProject = () => `rest-${randomUUID().slice(0, 8)}`;
 const headers = { ...json, authorization: 'Bearer owner' };
 
-/** Asks as curl does, and resolves to the body. */
+/** Sends a REST request as curl would, and resolves to the response body. */
 const asking =
   (target: Target) =>
   async (method: string, path: string, body: unknown = ''): Promise<unknown> =>

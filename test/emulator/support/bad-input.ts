@@ -7,7 +7,7 @@ import {
   type WireMethod,
 } from '../../support/clients/wire-client.ts';
 
-/** A request as it stands on the wire, or several on one stream. */
+/** A raw request, or several requests that are sent on one stream. */
 export type Asked = {
   readonly method: string;
   readonly request: object | readonly object[];
@@ -16,9 +16,9 @@ export type Asked = {
 
 export type Refused = Asked & {
   readonly what: string;
-  /** INVALID_ARGUMENT where it is not said. */
+  /** The expected status code. The default is INVALID_ARGUMENT. */
   readonly code?: string;
-  /** What the message names: the field, the value it had, the limit. */
+  /** Texts that the error message must contain, such as the field, its value and the limit. */
   readonly says: readonly string[];
   readonly google?: Exception;
 };
@@ -37,7 +37,7 @@ export function asking(
     );
 }
 
-/** Makes what the rows are about. */
+/** Creates the resources that the test cases need, and expects each request to succeed. */
 export async function prepare(
   ask: (asked: Asked) => Promise<Answer>,
   steps: readonly Asked[],
@@ -45,7 +45,7 @@ export async function prepare(
   for (const step of steps) expect(await ask(step), step.method).toMatchObject({ code: 'OK' });
 }
 
-/** The refusals of a service, one test each. */
+/** Registers one test for each request that the service must reject. */
 export function refuses(
   target: Target,
   ask: (asked: Asked) => Promise<Answer>,
@@ -62,7 +62,7 @@ export function refuses(
   }
 }
 
-/** The other side of each limit. */
+/** Registers one test for each request that is just within a limit, and must be accepted. */
 export function takes(
   target: Target,
   ask: (asked: Asked) => Promise<Answer>,

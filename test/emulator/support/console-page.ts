@@ -1,16 +1,16 @@
-/** What a browser sees of a console and sends to it, as far as its pages need no script. */
+/** A minimal browser for the console, which reads pages and submits forms but runs no scripts. */
 export type ConsolePages = {
   markup(path: string): Promise<string>;
-  /** The text of a page, one line for each element that has one. */
+  /** The text of a page, with one line for each element that contains text. */
   text(path: string): Promise<string>;
   /**
-   * Sends the form that has a button with this label; `typed` stands in for what its reader fills
-   * in. Returns what the page then says of it.
+   * Submits the form whose button has this label, with `typed` as the user's input. Returns the
+   * outcome that the page then shows.
    */
   press(path: string, label: string, typed?: Readonly<Record<string, string>>): Promise<Pressed>;
-  /** The same from a page that was loaded before: its markup. */
+  /** Like `press`, but uses the markup of a page that was loaded earlier. */
   pressOn(markup: string, path: string, label: string): Promise<Pressed>;
-  /** The same form once more, as a second click does or a page that was left open. */
+  /** Resubmits the last form, as a second click or a stale page would. */
   again(): Promise<Pressed>;
 };
 
@@ -34,7 +34,7 @@ const textIn = (markup: string) =>
     .replace(/\s*\n\s*/g, '\n')
     .trim();
 
-/** @param base as `http://127.0.0.1:8085/console/` */
+/** @param base the console's URL, such as `http://127.0.0.1:8085/console/` */
 export function consolePages(base: string): ConsolePages {
   let last:
     | { readonly path: string; readonly fields: Readonly<Record<string, string>> }
@@ -61,7 +61,7 @@ export function consolePages(base: string): ConsolePages {
   };
 }
 
-/** An outcome replaces the page, or stands under its heading. */
+/** Reads an action's outcome, which either replaces the page or appears under its heading. */
 function pressedIn(markup: string): Pressed {
   const [, kind, outcome = ''] =
     /<div class="outcome (\w+)" role="status">(.*?)<\/div>\s*<main>/s.exec(markup) ??
@@ -70,7 +70,7 @@ function pressedIn(markup: string): Pressed {
   return { kind, text: textIn(outcome), markup: outcome };
 }
 
-/** What the form with a button of this label sends when that is pressed. */
+/** The fields that are submitted when the button with this label is pressed. */
 export function formIn(markup: string, label: string): Record<string, string> {
   for (const [form] of markup.matchAll(/<form method="post".*?<\/form>/gs)) {
     const button = [...form.matchAll(/<button([^>]*)>(.*?)<\/button>/gs)].find(
@@ -86,7 +86,7 @@ export function formIn(markup: string, label: string): Record<string, string> {
   throw new Error(`the page has no button "${label}"`);
 }
 
-/** Of a list its first choice. */
+/** The name and value of a form field. A `select` yields its first option. */
 function fieldOf(tag: string): [name: string, value: string] {
   const chosen = /^<select.*<option[^>]*>([^<]*)$/s.exec(tag)?.[1] ?? '';
   return [attributeOf(tag, 'name'), attributeOf(tag, 'value') || plain(chosen)];

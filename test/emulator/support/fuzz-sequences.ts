@@ -4,9 +4,9 @@ import { expectPermanent, fuzzing } from '../../support/clients/fuzz-service.ts'
 import type { Answer } from '../../support/clients/wire-client.ts';
 import { searchSize } from '../../support/runner/seed.ts';
 
-/** What a step chooses by, each below a thousand. */
+/** Three random numbers below 1,000, from which a step chooses its arguments. */
 export type Picks = readonly [number, number, number];
-/** One call, or several, or time that passes; the last answer is judged. */
+/** Named steps. Each makes one or more calls, or advances time. Its last response is checked. */
 export type Steps = Readonly<Record<string, (picks: Picks) => Promise<Answer | undefined>>>;
 
 export function picked<T>(from: readonly T[], pick: number): T {
@@ -18,8 +18,8 @@ export function picked<T>(from: readonly T[], pick: number): T {
 const length = 300;
 
 /**
- * Many calls one after the other on a few resources, each of which may meet whatever the ones
- * before have left.
+ * Runs long random sequences of calls on a few resources, so that each call meets the state that
+ * earlier calls left.
  */
 export async function walks(
   steps: Steps,
@@ -46,7 +46,7 @@ export async function walks(
   );
   const numRuns = Number(process.env.FUZZ_WALKS ?? searchSize({ usual: 2, search: 20 }));
   await fc.assert(property, { ...fuzzing(2), numRuns });
-  // Walks that are refused at every turn would show nothing. About 125 calls of a walk succeed, but
-  // only 60 if it deletes much early on.
+  // A sequence in which every call is rejected would prove nothing. Usually about 125 calls
+  // succeed, but only 60 if the sequence deletes many resources early.
   expect(answered / numRuns).toBeGreaterThan(length / 8);
 }

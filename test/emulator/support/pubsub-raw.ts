@@ -15,7 +15,7 @@ type SubscriptionProperties = {
   readonly messageOrderingEnabled: boolean;
 };
 
-/** What the answers of several calls hold. */
+/** The combined response fields of several Pub/Sub methods. */
 export type RawAnswer = Partial<SubscriptionSettings> & {
   readonly revisionId?: string;
   readonly messageIds?: readonly string[];
@@ -28,31 +28,31 @@ export type RawStream = {
   readonly answers: readonly RawAnswer[];
   readonly received: readonly RawReceived[];
   write(request: Partial<StreamingPullRequest>): void;
-  /** All that came so far, once it is so many. */
+  /** Waits for this number of messages, and returns all messages received so far. */
   count(messages: number): Promise<readonly RawReceived[]>;
-  /** The name of the code that ended it. */
+  /** The name of the gRPC status code that ended the stream. */
   readonly ended: Promise<string | undefined>;
-  /** Closes the client's side alone. */
+  /** Half-closes the stream from the client's side. */
   end(): void;
   cancel(): void;
 };
 
 export type RawPubsub = {
   readonly project: string;
-  /** One request on the wire, tried once, and given up after `deadlineMs` where given. */
+  /** Sends one raw request without retries, and with a deadline if `deadlineMs` is given. */
   call(method: string, request: object, deadlineMs?: number): Promise<RawAnswer>;
   createTopic(id: string): Promise<string>;
   createSubscription(id: string, topic: string, settings?: object): Promise<string>;
-  /** Publishes texts, of one ordering key if one is given. */
+  /** Publishes each text as a message, with the ordering key if one is given. */
   publish(
     topic: string,
     texts: readonly string[],
     orderingKey?: string,
   ): Promise<readonly string[]>;
-  /** What is available at this moment. */
+  /** Pulls the messages that are currently available. */
   pull(subscription: string, maxMessages?: number): Promise<readonly RawReceived[]>;
   acknowledge(subscription: string, received: readonly RawReceived[]): Promise<unknown>;
-  /** Zero seconds nack. */
+  /** A deadline of zero seconds is a nack. */
   modifyDeadline(
     subscription: string,
     received: readonly RawReceived[],
@@ -63,7 +63,7 @@ export type RawPubsub = {
 };
 
 const protos = readProtos('@google-cloud/pubsub');
-/** The methods of all services, which share no name. */
+/** The methods of all services. No two services have a method of the same name. */
 export const definitions: grpc.ServiceDefinition = {
   ...serviceOf(protos, 'google.pubsub.v1.Publisher'),
   ...serviceOf(protos, 'google.pubsub.v1.Subscriber'),
@@ -72,7 +72,7 @@ export const definitions: grpc.ServiceDefinition = {
 };
 const RawClient = grpc.makeGenericClientConstructor(definitions, 'Pubsub');
 
-/** The longest ack deadline that Pub/Sub allows. A test times out before it ends. */
+/** The longest ack deadline that Pub/Sub allows. It exceeds the timeout of a test. */
 export const longestAckSeconds = 600;
 
 export const textOf = ({ message }: RawReceived) => message.data.toString();
@@ -125,7 +125,7 @@ export function rawPubsub(target: Target, projectId: string): RawPubsub {
   };
 }
 
-/** A topic and a subscription of it. */
+/** Creates the topic `orders` and its subscription `worker`. */
 export async function worker(
   raw: RawPubsub,
   settings: object = {},
@@ -173,7 +173,7 @@ function openStream(client: grpc.Client, first: Partial<StreamingPullRequest>): 
     received.push(...(answer.receivedMessages ?? []));
     for (const look of waiting) look();
   });
-  // The code comes with `status`; without a listener the error would end the test run.
+  // The `status` event carries the code. Without this listener, the error would end the test run.
   stream.on('error', () => undefined);
   const ended = new Promise<string | undefined>((resolve) => {
     stream.on('status', ({ code }: grpc.StatusObject) => resolve(grpc.status[code]));

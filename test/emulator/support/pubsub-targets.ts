@@ -45,13 +45,13 @@ export async function embeddedPubsub<T extends Time = Time>(
   };
 }
 
-/** The embedded emulator, and Google's where it runs. */
+/** The embedded emulator, and Google's emulator if it is running. */
 export function pubsubTargets(embedded: { readonly target: Target }): Target[] {
   const google = googleTarget('pubsub');
   return google ? [embedded.target, google] : [embedded.target];
 }
 
-/** A test through the real client, with a project of its own. */
+/** Wraps a test that uses Google's client library, in a new project. */
 export function withPubsub(
   target: Target,
   run: (pubsub: PubSub) => Promise<void>,
@@ -66,9 +66,7 @@ export function withPubsub(
   };
 }
 
-/**
- * A test below the client: every field of a request and an answer in the open, nothing tried again.
- */
+/** Wraps a test that uses raw gRPC calls, which expose every field and are never retried. */
 export function withRawPubsub(
   target: Target,
   run: (raw: RawPubsub) => Promise<void>,
@@ -92,7 +90,9 @@ export function codeOf(promise: Promise<unknown>): Promise<unknown> {
   );
 }
 
-/** A subscriber that acks, and what it got and complained of. */
+/**
+ * Starts a subscriber that acks every message, and records the texts and errors that it receives.
+ */
 export async function acking(topic: Topic) {
   const [subscription] = await topic.createSubscription('worker');
   const [texts, errors]: [string[], unknown[]] = [[], []];

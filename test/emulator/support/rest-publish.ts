@@ -4,7 +4,7 @@ export type RestAnswer = { readonly status: number; readonly body: unknown };
 
 export const json = { 'content-type': 'application/json' };
 
-/** One request on the port of Pub/Sub; JSON is taken apart, where the answer is JSON. */
+/** Sends one REST request to the Pub/Sub port, and parses the response if it is JSON. */
 export async function askRest(
   { address }: Target,
   path: string,
@@ -30,7 +30,7 @@ export async function askRest(
 
 export const publishPath = (topic: string) => `/v1/${topic}:publish`;
 
-/** An error as Google's APIs have it in JSON. */
+/** An error response in the JSON format of Google's APIs. */
 export const refusal = (status: number, name: string, message: unknown) => ({
   status,
   body: { error: { code: status, message, status: name } },

@@ -27,7 +27,7 @@ const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions 
   over: { store, system, options },
 });
 
-/** A call fails, and the time in which it may be retried passes. */
+/** Fails a store call, and advances the clock past the time allowed for retries. */
 function down(): Promise<never> {
   void system.time.advance(100);
   return Promise.reject(
@@ -35,7 +35,7 @@ function down(): Promise<never> {
   );
 }
 
-/** A route that begins, tells, and waits until it may answer. */
+/** Serves a route that opens `begun` when it starts, and responds once `hold` opens. */
 async function waiting(options?: GuardOptions) {
   const app = guardedApp(options);
   const begun = gate();
@@ -52,7 +52,9 @@ async function waiting(options?: GuardOptions) {
   return { ...(await serve(app)), begun, hold, runs: () => runs, context: () => context };
 }
 
-/** Sends a request whose connection ends before the answer comes, once `until` is over. */
+/**
+ * Sends a request, and closes the connection when `until` resolves, before the response arrives.
+ */
 async function hangUp({ url }: Served, until: Promise<void>): Promise<void> {
   const socket = connect(Number(new URL(url).port), '127.0.0.1');
   const lines = [
@@ -71,7 +73,7 @@ async function hangUp({ url }: Served, until: Promise<void>): Promise<void> {
   await closed;
 }
 
-/** Asks until the key is not in progress. */
+/** Repeats the request until the response is no longer 409 (in progress). */
 async function settled({ post }: Served) {
   for (;;) {
     const answer = await post('/');
@@ -87,7 +89,7 @@ describe('concurrent requests with one key', () => {
     const early = await post('/');
     expect(early.status).toBe(409);
     expect(early.headers.get('content-type')).toBe('application/problem+json');
-    // A slow machine has used up some of the lease.
+    // On a slow machine, part of the 60 s lease has already passed.
     expect(early.headers.get('retry-after')).toMatch(/^(60|5\d)$/);
     hold.open();
     const answers = await Promise.all(all);
@@ -221,7 +223,7 @@ test('a request that loses its lease is aborted and gets 409', async () => {
   const aborted = new Promise((resolve) => context()?.signal.addEventListener('abort', resolve));
   const key = context()?.idempotencyKey ?? '';
   expect(JSON.parse(key)).toEqual(['POST', '/', null, 'k']);
-  // Another worker takes the key, whatever the lease says.
+  // Simulates another worker that takes over the key although the lease has not expired.
   const id = documentId('orders', hash(key));
   const current = await store.get(id);
   if (!current) throw new Error('nothing is claimed');

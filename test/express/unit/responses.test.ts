@@ -6,7 +6,7 @@ import { guardedApp, serve } from '../../support/servers/express-app.ts';
 
 type Handle = (request: Request, response: Response, next: NextFunction) => unknown;
 
-/** One guarded route, asked as often as the test asks. */
+/** Serves one route behind the idempotency middleware, and counts the route's runs. */
 async function route(
   handle: Handle,
   options?: Parameters<typeof guardedApp>[0],

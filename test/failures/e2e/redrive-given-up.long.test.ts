@@ -32,7 +32,9 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** What the command prints: it ends after the letter that there is, and does not wait for more. */
+/**
+ * Runs `redrive` and returns its output. `--limit 1` keeps it from waiting for more dead letters.
+ */
 async function asked(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
   await runCli(

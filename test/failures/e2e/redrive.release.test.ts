@@ -23,7 +23,7 @@ let db: Firestore;
 let opened: StoreUnderTest;
 
 beforeAll(async () => {
-  // It stands still: what is held for a minute comes again only if it is given back.
+  // The clock is frozen, so a message that is leased for a minute is redelivered only after a nack.
   emulator = await startBackend({ time: manualTime(Date.now()) });
   pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
   db = firestoreClient(emulator.firestore.address, projectId);
@@ -45,8 +45,8 @@ const asked = (...args: string[]) =>
   commandOutput(['redrive', ...args], { ...emulator.env, ...environment });
 
 /**
- * A consumer of a topic, what it ran and how its deliveries ended, and a conflict in its dead
- * letters.
+ * Starts a consumer of a topic, and creates a content conflict in its dead letters. Records the
+ * consumer's runs and verdicts.
  */
 async function withConflict(topic: string) {
   const ran: string[] = [];
@@ -71,7 +71,7 @@ async function withConflict(topic: string) {
     },
   });
   onTestFinished(() => pull.close());
-  /** Publishes under one key, and waits until it is handled. */
+  /** Publishes a message with the key `order-17`, and waits for its verdict. */
   const publish = async (data: string) => {
     const before = verdicts.length;
     await pubsub
@@ -87,9 +87,7 @@ async function withConflict(topic: string) {
   return { ran, verdicts, dead, publish };
 }
 
-/**
- * The command ends after the letter that there is; without a limit it waits five seconds for more.
- */
+/** Ends the command after the only dead letter. Without a limit, it waits five seconds for more. */
 const one = ['--limit', '1'];
 
 test('redrive --as accept-new runs the conflicting message once, and a copy of the old one is a duplicate', async () => {

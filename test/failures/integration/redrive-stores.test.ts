@@ -27,7 +27,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** The store as the dedup function makes it, from its own clients. */
+/** Opens the store as the dedup function does, with separate clients. */
 async function consumersStore(kind: string, projectId: string, prefix: string) {
   const db = firestoreClient(emulator.firestore.address, projectId);
   const redis = await createClient({ url: inject('redisUrl') }).connect();

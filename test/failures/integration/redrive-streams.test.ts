@@ -8,8 +8,8 @@ const databases = await firestoreDatabases();
 const decided = { accepted: 1, kept: 0, left: 0 };
 
 /**
- * The first of two numbers stopped the stream, and was skipped by an operator; what was wrong with
- * it is mended.
+ * Sets up a stream of two messages. The first blocked the stream and was skipped by an operator,
+ * and the cause of its failure is now fixed.
  */
 async function withSkipped() {
   const broken = new Set(['k1']);

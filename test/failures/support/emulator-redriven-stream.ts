@@ -1,6 +1,6 @@
 /**
- * Real: sequencer, consumer, operator and Google's Firestore client. Emulated: Firestore, which
- * holds the stream. In memory: cursors, keys and dead letters.
+ * Setup for redriving a stream. The sequencer, consumer, operator and Firestore client are real.
+ * Emulated Firestore holds the stream. Cursors, dedup records and dead letters are in memory.
  */
 
 import type { Time } from '../../../src/emulator/core/time.ts';
@@ -18,12 +18,12 @@ import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 import { redriving } from './memory-redriving.ts';
 
-/** The topic that `memoryLetters` knows of the subscription of `testMessage`. */
+/** The topic that `memoryLetters` reports for the subscription of `testMessage`. */
 export const sourceTopic = 'projects/test/topics/source';
 
 /**
- * A stream in Firestore, a consumer that runs it in order and once, with messages that it cannot
- * run, and an operator.
+ * Sets up a stream in Firestore, an operator, and an ordered, deduplicating consumer that fails the
+ * messages listed in `broken`.
  */
 export function redrivenStream(databases: Databases<Time>, broken: Set<string>) {
   const { publisher, streams, sequencer, relay, counter, entries } = sequencing(databases, system);
@@ -40,7 +40,7 @@ export function redrivenStream(databases: Databases<Time>, broken: Set<string>) 
       ran.push(text);
     }),
   );
-  /** What is in the topic comes to the consumer. */
+  /** Delivers all published messages to the consumer. */
   const deliver = async () => {
     const reasons: string[] = [];
     for (const { messageId, message } of publisher.published.splice(0)) {

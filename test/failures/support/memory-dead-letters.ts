@@ -5,13 +5,12 @@ import type {
 } from '../../../src/shared/failures/redrive/subscription.ts';
 
 /**
- * Dead letters of this process: a topic to publish them, and the box that hands them out as long as
- * they are not acked.
+ * An in-memory dead-letter topic and its subscription, which keeps each message until it is acked.
  */
 export type MemoryLetters = DeadLetterSubscription & {
   readonly topic: Publisher;
   kept(): readonly DeadLetterMessage[];
-  /** How many were given back last. */
+  /** The number of dead letters that the latest release returned to the subscription. */
   released(): number;
 };
 

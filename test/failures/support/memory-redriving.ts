@@ -1,6 +1,6 @@
 /**
- * Real: consumer and operator. In memory: their store and the dead letters. A test moves their
- * clock; nothing is started.
+ * Setup for redrives: a real consumer and operator, with an in-memory store, in-memory dead letters
+ * and a manual clock. No server is started.
  */
 
 import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
@@ -29,13 +29,13 @@ export const recordId = documentId('c', hash('k'));
 export type RedrivingOptions = Pick<DedupParts, 'effects' | 'fingerprintOf'> & {
   readonly store?: RecordStore<DedupRecord>;
   readonly maxAttempts?: number;
-  /** As fifo tells it after so many replays. */
+  /** The number of stream replays, which the fifo layer passes in the handler's context. */
   readonly round?: number;
-  /** Of what the consumer is given, before it has run. */
+  /** Called at the start of each handler run, before the run is recorded. */
   readonly onRun?: (data: string, idempotencyKey?: string) => void;
 };
 
-/** A consumer whose dead letters go to a box, and an operator in front of it. */
+/** A consumer with in-memory dead letters, and an operator who redrives them. */
 export function redriving({
   store: given,
   maxAttempts = 0,
@@ -82,17 +82,14 @@ export function redriving({
       report: (_, fate) => void told.push(fate),
       ...more,
     });
-  /** What was published comes to the consumer. */
+  /** Delivers all republished messages to the consumer. */
   const deliverPublished = async () => {
     const reasons: string[] = [];
     for (const { messageId, message } of publisher.published.splice(0))
       reasons.push(await deliver(asDelivered(message, messageId)));
     return reasons;
   };
-  /**
-   * A process that dies in its run: after the claim nothing of it reaches the store, and its lease
-   * is over.
-   */
+  /** Simulates a process that claims the message and dies, and then lets its lease expire. */
   const dieWith = async (message: Message) => {
     const silent = silentStore<DedupRecord>();
     const dying = {
@@ -111,7 +108,7 @@ const asDelivered = ({ data, attributes }: OutgoingMessage, messageId: string) =
 export const keyed = (messageId: string, data: string, more = {}) =>
   testMessage({ messageId, data, attributes: { 'ptk-key': 'k', ...more } });
 
-/** A conflict: the key is finished with `old`, and `new` is a dead letter. */
+/** Sets up a content conflict: the key was handled with `old`, and `new` is a dead letter. */
 export async function withConflict(options?: RedrivingOptions) {
   const all = redriving(options);
   await all.deliver(keyed('m1', 'old'));

@@ -8,7 +8,7 @@ import {
 } from '../../../src/shared/dedup/redrive.ts';
 import { claim, dedupRecord, storedRecord } from '../../support/data/dedup-records.ts';
 
-/** An operator's word on the dead letter of a message with fingerprint `new`. */
+/** Decides an operator's redrive of a dead letter whose message has the fingerprint `new`. */
 const redrive = (stored: Partial<DedupRecord> | undefined, ageMs: number, as: Redrive) =>
   decideRedrive(stored && storedRecord(stored, ageMs), {
     fingerprint: 'new',

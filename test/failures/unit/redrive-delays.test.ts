@@ -20,8 +20,8 @@ const release = async (world: World): Promise<string[]> => {
 };
 
 /**
- * Delayed while the delay function was down: Pub/Sub gave it up, and something happens to its id
- * before an operator sends it again.
+ * Pub/Sub dead-letters a delayed message while the delay function is down. `happens` then acts on
+ * the message's delay id, and an operator redrives the message.
  */
 async function sentAgainAfter(happens: (world: World) => Promise<unknown>) {
   const world = setUpDelay();
@@ -155,8 +155,8 @@ test.each<[string, (world: World, dueAtMs: number) => Promise<unknown>]>([
 );
 
 /**
- * What a release could not bring in its only attempt, and where it goes once an operator has sent
- * it again.
+ * Fails a release on its only attempt, redrives the resulting dead letter, and passes the
+ * republished message to the delay function.
  */
 async function afterOneAttempt(
   message: Partial<Message>,

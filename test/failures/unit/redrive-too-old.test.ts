@@ -15,7 +15,7 @@ import { redriving } from '../support/memory-redriving.ts';
 const day = 86_400_000;
 const { signal } = new AbortController();
 
-/** A document that remembers one event, an operator, and the same clock for both. */
+/** A versioned document that remembers only one event, and an operator on the same clock. */
 function setUp() {
   const { letters, ask, publisher } = redriving();
   const system = manualSystem();
@@ -38,7 +38,7 @@ function setUp() {
       await deadLetterTopic(letters.topic, 'dead').publish(message, verdict);
     return verdict.reason;
   };
-  /** An event that happens now. */
+  /** Delivers an event that is published at the current time. */
   const event = (data: string, more: Partial<Message> = {}) =>
     deliver(
       testMessage({

@@ -7,7 +7,7 @@ import {
 import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { keyed, type RedrivingOptions, redriving } from '../support/memory-redriving.ts';
 
-/** A consumer that tells contents apart as 0.1.0 did, until it is upgraded. */
+/** A consumer that uses the content fingerprint of 0.1.0 until `upgrade` is called. */
 function upgradable(options: RedrivingOptions & Pick<DedupParts, 'reconcile'> = {}) {
   let rule = fingerprintOf;
   const all = redriving({ ...options, fingerprintOf: (message: Message) => rule(message) });

@@ -14,7 +14,7 @@ const time = manualTime();
 const databases = await firestoreDatabases(time);
 const setUp = fifoTopics(databases, time);
 
-/** A subscription whose messages Pub/Sub takes away at their fifth delivery that is not acked. */
+/** Creates a subscription that dead-letters a message after five unacked deliveries. */
 async function withDeadLetters() {
   const world = await setUp();
   const { pubsub, topic } = world;
@@ -31,7 +31,7 @@ async function withDeadLetters() {
   };
 }
 
-/** The handler of number 1 takes 20 s; 2 to 4 come at once. Resolves after them. */
+/** Message 1 takes 20 s to handle. Resolves once messages 2 to 4 have been published meanwhile. */
 async function withSlowHead(parts: Pick<FifoParts, 'early' | 'options'>) {
   const world = await withDeadLetters();
   const { sequencer, draft, subscription, until, runs } = world;
@@ -98,8 +98,8 @@ describe('with a dead-letter policy of 5 attempts and a first message that takes
 
 describe('when the first message of a stream reaches maxAttempts', () => {
   /**
-   * Number 1 of stream `s` fails three times, 2 waits behind it, and another stream has two
-   * numbers.
+   * Message 1 of stream `s` fails three times, and message 2 waits behind it. A second stream has
+   * two messages.
    */
   async function withPoison(onPoison: 'block' | 'deadLetter') {
     const world = await withDeadLetters();

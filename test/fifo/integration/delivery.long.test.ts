@@ -12,7 +12,7 @@ const databases = await firestoreDatabases(time);
 const setUp = fifoTopics(databases, time);
 type World = Awaited<ReturnType<typeof setUp>>;
 
-/** Publishes the next numbers of stream `s`, from a process of its own. */
+/** Publishes these messages to stream `s` from a new sequencer, as a separate process would. */
 async function publishAll(
   { sequencer, draft }: World,
   numbers: readonly number[],
@@ -20,7 +20,7 @@ async function publishAll(
 ) {
   const { publish, flush } = sequencer(publisher && { publisher });
   const published = await Promise.all(numbers.map((n) => publish(draft(`k${n}`))));
-  // Entries are marked in the background. A relay would publish an unmarked one again.
+  // Entries are marked as published in the background. A relay would republish an unmarked entry.
   await flush();
   return published;
 }
@@ -101,7 +101,7 @@ describe('sequence number 4 is lost', () => {
 });
 
 describe('a message that is committed but not published', () => {
-  /** Numbers 1 to 4 are done. */
+  /** Sets up a stream whose messages 1 to 4 have been handled. */
   async function afterFour() {
     const world = await setUp();
     world.consumer({ subscription: await world.subscribe() });

@@ -32,7 +32,7 @@ test('a process that dies in a transaction holds the cursor only until its lease
       begun.open();
       await new Promise(() => {});
     },
-    // Nobody advances this clock, so the process renews nothing.
+    // This clock never advances, so the process never renews its lease.
     { system: { ...system, clock: manualSystem().clock }, options: { leaseMs } },
     dead,
   );
@@ -58,8 +58,7 @@ test('lease renewals with lost responses never move the cursor back', async () =
   };
   const renewing: InboxHandler = async (message, own) => {
     await summing(over)(message, own);
-    // One renewal in each transaction: during its first number, which follows the committed
-    // position.
+    // Forces one renewal per transaction, during the first message after the committed position.
     if ((await cursor())?.last !== Number(message.attributes['ptk-seq']) - 1) return;
     renewed = gate();
     await time.advance(renewEveryMs);

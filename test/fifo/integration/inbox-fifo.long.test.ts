@@ -49,7 +49,8 @@ describe('inboxFifo', () => {
       return send(...call);
     });
     expect(await deliverAll(process(writing(db), {}, db), upTo(10))).toEqual(processed(10));
-    // The position, the records of 1, of 2 to 6 and of 7 to 10, and the look behind the run.
+    // One read of the cursor, three of dedup records (1, 2 to 6, and 7 to 10), and one check for
+    // parked messages after the run.
     expect(reads).toBe(5);
   });
 

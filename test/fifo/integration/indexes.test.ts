@@ -39,7 +39,7 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
   'the streams that stand still': (store) => store.blockedStreams('c'),
 };
 
-/** `blocked.since` is for the console. */
+/** Selects the fifo layer's indexes. The index on `blocked.since` belongs to the console. */
 const isOurs = ({
   collectionGroup,
   fieldPath,
@@ -47,7 +47,9 @@ const isOurs = ({
   readonly collectionGroup: string;
   readonly fieldPath?: string;
 }) => /^ptk-(parked|cursors)$/.test(collectionGroup) && fieldPath !== 'blocked.since';
-/** Each index of the layer by its fields, with the file as it would be without it. */
+/**
+ * For each index of the fifo layer, its field names and the index definitions without that index.
+ */
 const without: readonly (readonly [string, IndexDefinitions])[] = [
   ...indexes.filter(isOurs).map((left) => {
     const name = left.fields.map(({ fieldPath }) => fieldPath).join(', ');

@@ -43,7 +43,7 @@ function setUp(parts: Partial<FifoParts> = {}) {
     documents,
     deliver: (seq: number) => fifo(numbered(seq), context()),
     commands: createFifoCommands(shared),
-    /** Makes what stands in a collection that of a later version, and due long ago. */
+    /** Rewrites a collection's documents with a newer format version and a due time in the past. */
     async later(collection: 'ptk-cursors' | 'ptk-parked') {
       const { docs } = await db.collection(collection).get();
       await Promise.all(docs.map(({ ref }) => ref.update({ v: 2, dueAt: new Date(0) })));

@@ -12,12 +12,12 @@ const databases = await firestoreDatabases();
 const setUp = fifoTopics(databases);
 const messages = searchSize({ usual: 110, search: 500 });
 /**
- * The most turns of the event loop that a handler takes: more than a store call, so that two runs
- * could overlap.
+ * The most event-loop turns that a handler takes. It exceeds the duration of a store call, so that
+ * two runs could overlap.
  */
 const turns = 40;
 
-/** The same for the same seed. */
+/** Shuffles the items deterministically for a given seed. */
 function shuffled<T>(items: readonly T[], random: () => number): T[] {
   const order = new Map(items.map((item) => [item, random()]));
   return items.toSorted((a, b) => (order.get(a) ?? 0) - (order.get(b) ?? 0));
@@ -52,8 +52,8 @@ test(`two processes handle ${messages} shuffled messages of 3 streams once and i
   };
   const subscription = await world.subscribe();
   const consumers = [1, 2].map(() => world.consumer({ subscription, handle }));
-  // Five streams each: else the first process may get nearly all before the second one has
-  // connected.
+  // Waits for five pull streams per process. Otherwise the first process may receive nearly all
+  // messages before the second connects.
   await until(() => expect(databases.emulator.pubsub.openStreams()).toHaveLength(10));
   const all = shuffled([...numbered, ...copies], random);
   for (let from = 0; from < all.length; from += 10)
@@ -61,13 +61,14 @@ test(`two processes handle ${messages} shuffled messages of 3 streams once and i
 
   await until(() => expect(world.runs).toHaveLength(messages));
   await untilAcked();
-  // A copy that one process parked while the other ran its message is the sweep's, which finds
-  // nothing to run.
+  // One process may have parked a copy while the other ran the message. The sweep removes such
+  // copies, and runs nothing.
   for (const [stream] of streams)
     expect(await consumers[0]?.sweep(stream)).toMatchObject({ run: 0 });
   for (const [stream, last] of streams) expect(seqs(stream)).toEqual(upTo(last));
   expect([mostInFlight, all.length, await parked()]).toEqual([1, messages + messages / 10, []]);
-  // Whoever holds a stream runs it on, so of the runs one process may have had all.
+  // Compares deliveries, not runs: a process keeps running a stream that it holds, so one process
+  // may have run every message.
   expect(Math.min(...world.received)).toBeGreaterThan(0);
   expect(world.deadLetters.kept).toEqual([]);
 });

@@ -33,7 +33,7 @@ const breaking =
     transactions: { transact: breakIt(under.transactions.transact, under) },
   });
 
-/** Each step goes through a change. */
+/** A faulty implementation of transactions, in which `change` overrides members of each step. */
 const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
   breaking((transact) => (key, work) => {
     const changed = (step: Step<Transaction>) => ({ ...step, ...change(step) });

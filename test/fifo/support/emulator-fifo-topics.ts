@@ -1,6 +1,6 @@
 /**
- * Real: publishers, consumers, the operator's commands and Google's clients, all in this process.
- * Emulated: Pub/Sub and Firestore.
+ * Setup for streams. Publishers, consumers, operator commands and Google's clients are real, and
+ * run in this process. Pub/Sub and Firestore are emulated.
  */
 
 import { Duration, PubSub } from '@google-cloud/pubsub';
@@ -23,7 +23,7 @@ import { countingTimers } from '../../support/time/clocks.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
 import { hangMs } from '../../support/time/until.ts';
 
-/** What a handler was called with; `attempt`: as Pub/Sub counts deliveries, where it does. */
+/** One call of a handler. `attempt` is Pub/Sub's delivery count, if Pub/Sub provides it. */
 export type Run = {
   readonly stream: string;
   readonly seq: number;
@@ -37,16 +37,16 @@ type ConsumerParts = Partial<Omit<FifoParts, 'store'>> & {
 };
 
 /**
- * As long as no test takes: only a test itself sweeps, and the client extends nothing that manual
- * time would end meanwhile.
+ * Intervals longer than any test. Only the test triggers sweeps, and the manual clock expires no
+ * ack deadline that the client would have to extend.
  */
 const never = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
 
 /**
- * Publishers, processes of one consumer that pull, and their operator, over real clients of both
- * services.
+ * Sets up publishers, pulling processes of one consumer, and an operator, with real Pub/Sub and
+ * Firestore clients.
  *
- * @param time of the emulator, where a test moves it
+ * @param time the emulator's clock, if the test advances it manually
  */
 export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
   const system: System = { ...patientSystem, clock: time ?? patientSystem.clock };
@@ -75,7 +75,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
     const log = { ...silentLog, warn: at('warn'), error: at('error') };
     const subscriptions: string[] = [];
     const unacked = () => subscriptions.flatMap((name) => databases.emulator.pubsub.messages(name));
-    /** Deliveries that are due come meanwhile. */
+    /** Polls `check`, and triggers the deliveries that are due before each poll. */
     const until = (check: () => unknown) =>
       vi.waitFor(
         async () => {
@@ -84,7 +84,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         },
         { timeout: hangMs, interval: 10 },
       );
-    /** Each lease and each store call of a consumer holds a timer. */
+    /** Counts the consumers' timers. Each lease and each pending store call has a timer. */
     const consumerClock = countingTimers(system.clock);
     const shared = { consumer: 'c', system, log, deadLetters };
     return {
@@ -94,7 +94,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
       pubsub,
       publisher,
       runs,
-      /** Deliveries by process. */
+      /** The number of deliveries that each process received. */
       received,
       meter,
       deadLetters,
@@ -111,7 +111,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         subscriptions.push(pubsub.subscription(name).name);
         return name;
       },
-      /** A process of the consumer, with clients of its own; it ends with the test. */
+      /** Starts a consumer process with its own clients, which stops when the test ends. */
       consumer({
         subscription,
         handle = async () => {},
@@ -155,7 +155,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         onTestFinished(() => pull.close());
         return fifo;
       },
-      /** An operator; with a sweep what a command makes possible runs at once. */
+      /** Operator commands. With `sweep`, the messages that a command unblocks run immediately. */
       commands: (sweep?: FifoHandler['sweep']) =>
         createFifoCommands({
           ...shared,
@@ -170,14 +170,16 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         ),
       unacked,
       until,
-      /** Then nothing is under way, and time may pass. */
+      /**
+       * Waits until all messages are acked and no work is pending, so the clock can safely advance.
+       */
       untilAcked: () =>
         until(() => expect([unacked(), consumerClock.pendingTimers()]).toEqual([[], 0])),
     };
   };
 }
 
-/** Loses what is published of these numbers on its way, and answers as if it had not. */
+/** A publisher that drops the messages with these sequence numbers, but reports success. */
 export const losing = (publisher: Publisher, ...numbers: readonly number[]): Publisher => ({
   async publish(topic, messages) {
     const kept = messages.filter(

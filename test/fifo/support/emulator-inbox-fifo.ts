@@ -1,6 +1,6 @@
 /**
- * Real: fifo with its inbox, and Google's Firestore client, all in this process. Emulated:
- * Firestore.
+ * Setup for streams with the transactional inbox. The consumer and Google's Firestore client are
+ * real, and run in this process. Firestore is emulated.
  */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
@@ -24,7 +24,7 @@ import { patientSystem } from '../../support/time/patient-system.ts';
 
 export type InboxHandler = Handler<InboxContext<Transaction>>;
 
-/** An empty database and any number of processes of one consumer over it. */
+/** An empty database, and a factory for processes of one consumer that share it. */
 export function inboxFifo(databases: Databases<Time>, system: System = patientSystem) {
   const parts = sequencing(databases, system);
   const { db, client, failCommits } = parts;
@@ -60,8 +60,8 @@ export function inboxFifo(databases: Databases<Time>, system: System = patientSy
 }
 
 /**
- * Adds the number to what its stream has had so far, in a document that every number of it reads
- * and writes.
+ * A handler that appends each sequence number to one document, which every message of the stream
+ * reads and writes.
  */
 export const summing =
   (db: Firestore): InboxHandler =>
@@ -71,7 +71,7 @@ export const summing =
     transaction.set(sum, { had: `${had}${attributes['ptk-seq']} ` });
   };
 
-/** Writes a document of its own for each run that commits. */
+/** A handler that creates one document per sequence number in its transaction. */
 export const writing =
   (db: Firestore): InboxHandler =>
   async ({ attributes }, { transaction }) => {
@@ -80,7 +80,7 @@ export const writing =
     });
   };
 
-/** Deliveries of these numbers, all at once, in this order; resolves to their verdicts. */
+/** Delivers these sequence numbers concurrently, in the given order. Resolves to their verdicts. */
 export const deliverAll = (
   handle: ReturnType<ReturnType<typeof inboxFifo>['process']>,
   numbers: readonly number[],

@@ -8,8 +8,7 @@ import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
 export type Effects = string[];
 
 /**
- * Transactions of `inboxFifo` over cursors in memory: effects, records and cursor are there
- * together, or none of them.
+ * In-memory transactions for `inboxFifo`. Effects, dedup records and the cursor commit atomically.
  */
 export function memoryTransactions(cursors: RecordStore<Cursor>) {
   const effects: Effects = [];
@@ -43,7 +42,7 @@ export function memoryTransactions(cursors: RecordStore<Cursor>) {
       return 'committed';
     },
   };
-  /** For messages without a stream, of which there are none. */
+  /** A stub for messages without a stream, which these tests never send. */
   const inbox: InboxStore<Effects> = {
     get: async () => undefined,
     transact: () => Promise.reject(new Error('no message without a stream')),

@@ -10,7 +10,7 @@ import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 const range = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-/** Three places, and handlers of 100 ms. */
+/** A pull with a concurrency of 3, whose handlers take 100 ms. */
 function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
   const { fake, system, pull } = fakePull(
     (message, context) => handle(message, context),

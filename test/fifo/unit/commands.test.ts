@@ -19,7 +19,9 @@ import { gate, settled } from '../../support/time/manual-system.ts';
 
 const poison = () => recording(new Error('poison'));
 
-/** Number 1 has used up its only attempt; 1, 2 and 3 are parked. */
+/**
+ * Sets up a blocked stream: message 1 has failed its only attempt, and messages 1 to 3 are parked.
+ */
 async function blockedStream() {
   const world = fifoProcesses('park');
   const handle = poison();
@@ -340,7 +342,7 @@ describe('replay', () => {
     const handle = recording();
     const worker = process()(handle);
     for (const number of [1, 2, 3]) await worker(numbered(number), context());
-    // A process that died has left a copy behind.
+    // Simulates a parked copy that a dead process left behind.
     const place = { consumer: 'c', stream: 's', epoch: 100, seq: 3 };
     await store.park(parkedFor(place, numbered(3), 'early', system.clock.nowMs(), 0));
     const hold = gate();

@@ -12,7 +12,7 @@ import { context, leaseMs, numbered } from '../../support/setups/memory-fifo-pro
 import { freezingClock } from '../../support/time/frozen-clock.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 
-/** Two processes over one store; only the first one is ever frozen, for longer than its lease. */
+/** Two processes that share a store. Only the first is frozen, for longer than its lease. */
 function setUp() {
   const manual = manualSystem();
   const frozen = freezingClock(manual.time);

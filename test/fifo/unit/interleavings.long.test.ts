@@ -16,8 +16,8 @@ const count = 8;
 const ackDeadlineMs = 10_000;
 
 /**
- * Processes that take turns at every step of every call, one of which may die at any of them, under
- * a broker that delivers at least once.
+ * Simulates processes that interleave at every step of every call, and may die at any step. The
+ * broker delivers at least once.
  */
 function world(seed: number, options: Partial<Options<typeof fifoOptions>>) {
   const random = seededRandom(seed);
@@ -30,7 +30,7 @@ function world(seed: number, options: Partial<Options<typeof fifoOptions>>) {
 
   const process = (diesAtStep = Number.POSITIVE_INFINITY) => {
     let steps = 0;
-    /** A while passes, or the process is dead and nothing more of it happens. */
+    /** Resolves after a short random delay, or never if the process has died. */
     const step = () =>
       new Promise<void>((resolve) => {
         if (++steps < diesAtStep) system.clock.after(Math.floor(random() * 4), resolve);
@@ -88,7 +88,7 @@ describe('fifo over three processes, shuffled and with copies', () => {
         commitEvery,
       });
       const deaths = seed % 3;
-      // Copies are of one message, which the ack of one of them ends, or messages of their own.
+      // Copies are either redeliveries of one message, which any ack ends, or separate messages.
       const areOneMessage = seed % 2 === 1;
       const acked = new Set<number>();
       const processes = Array.from({ length: 3 }, (_, index) =>
@@ -122,8 +122,8 @@ describe('fifo over three processes, shuffled and with copies', () => {
         });
         waiting = areOneMessage ? again.filter((number) => !acked.has(number)) : again;
       }
-      // A copy that is acked while another one of the same message still looks after the stream
-      // leaves that one's failure to the sweep.
+      // One copy of a message may be acked while another copy is still running the stream. If that
+      // run then fails, only a sweep resumes the stream.
       for (let sweeps = 0; areOneMessage && park.size > 0 && sweeps < 20; sweeps++) {
         const swept = process().deliver.sweep();
         await system.time.advance(60_000);
@@ -132,12 +132,12 @@ describe('fifo over three processes, shuffled and with copies', () => {
       const numbers = Array.from({ length: count }, (_, index) => index + 1);
       expect(waiting).toEqual([]);
       expect([...new Set(runs)]).toEqual(numbers);
-      // A number is begun again only with what the same write of the cursor would have covered.
+      // A message may rerun only within its uncommitted batch of up to `commitEvery` messages.
       const goesBack = (number: number, index: number) =>
         number < (runs[index - 1] ?? 0) - (commitEvery - 1);
       expect(runs.filter(goesBack)).toEqual([]);
       if (deaths === 0) expect(runs.toSorted((a, b) => a - b)).toEqual(runs);
-      // A copy that one process parked while another one ran the message is all that may be left.
+      // Only stale copies may remain, which one process parked while another ran the message.
       const swept = process().deliver.sweep('s');
       await system.time.advance(60_000);
       expect(await swept).toMatchObject({ run: 0, gaps: 0 });

@@ -21,8 +21,8 @@ type World = Pick<ReturnType<typeof fifoProcesses>, 'system'> & {
 const numbers = [1, 2, 3];
 
 /**
- * Each number until it is acked, in hand beside the one before it; resolves to those that were
- * acked before the cursor had passed them.
+ * Delivers all messages concurrently, and redelivers each until it is acked. Resolves to the
+ * sequence numbers that were acked before the cursor had passed them.
  */
 async function delivered({ system, cursor }: World, handle: FifoHandler): Promise<number[]> {
   const tooSoon: number[] = [];
@@ -45,13 +45,16 @@ async function delivered({ system, cursor }: World, handle: FifoHandler): Promis
   return tooSoon;
 }
 
-/** A process waits for a second for its store, and holds a stream for three. */
+/** A store timeout of one second, and a stream lease of three seconds. */
 const options = { leaseMs, storeTimeoutMs: 1_000, holdMs: 5_000 };
-/** Given up and landing while the lease is held, just before its end, and after it. */
+/**
+ * Delays after which a timed-out write is applied: during the lease, just before the lease expires,
+ * and after it.
+ */
 const lateness = [1_200, 2_100, 3_500];
-/** Renewals fall into runs of this length. */
+/** A handler of this duration spans lease renewals. */
 const runMs = 2_600;
-/** A step of which nothing is kept. */
+/** A transaction step that stores nothing. */
 const unused = {
   marker: async () => undefined,
   mark: () => {},

@@ -179,7 +179,7 @@ describe('messages parked behind an aborted delivery', () => {
 });
 
 describe('a backlog of parked messages', () => {
-  /** Numbers 2 to 8 are parked, and each takes ten seconds. */
+  /** Sets up a stream whose messages 2 to 8 are parked. Each takes ten seconds to handle. */
   async function backlog() {
     const world = parking();
     const handle = recording();

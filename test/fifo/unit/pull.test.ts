@@ -22,7 +22,7 @@ describe('a pull', () => {
     });
     const { system, pull } = fakePull(handle, { options: { sweepEveryMs: 60_000 } });
     const startMs = system.clock.nowMs();
-    // Between half of a minute and all of it, so that two processes do not sweep together.
+    // The interval is random, between 30 and 60 s, so that processes do not sweep at the same time.
     await system.time.advance(44_999);
     expect(begunAtMs).toEqual([]);
     await system.time.advance(300_000);

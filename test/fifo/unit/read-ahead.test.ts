@@ -17,7 +17,7 @@ test('a process prefetches at most 64 MB, plus one message per stream', async ()
       limits.push(limit);
       return messages;
     });
-  // Nobody knows how large they are before they are there.
+  // The sizes of the messages are unknown until the first reads return.
   await Promise.all(
     streams.map((stream) => read(stream, [testMessage({ data: Buffer.alloc(10) })])),
   );

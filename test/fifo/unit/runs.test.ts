@@ -16,9 +16,7 @@ import { gate, settled } from '../../support/time/manual-system.ts';
 
 const upTo = (last: number) => Array.from({ length: last }, (_, index) => index + 1);
 
-/**
- * A process that waits for early messages in hand, and how often its store was asked and written.
- */
+/** A process that holds early messages in memory, with counts of its store reads and writes. */
 function counted(options: object = {}) {
   const world = fifoProcesses('park');
   const { records } = world;
@@ -47,7 +45,7 @@ describe('a run', () => {
     const deliver = worker(handle);
     const all = [5, 3, 4, 2].map((number) => deliver(numbered(number), context()));
     await system.time.advance(0);
-    // Number 4 finds 3 in hand, and reads nothing.
+    // Message 4 reads nothing, because message 3 is already waiting in memory.
     expect(calls).toEqual({ get: 3, put: 0 });
     all.push(deliver(numbered(1), context()));
     expect(await settled(system, Promise.all(all))).toEqual(upTo(5).map(() => ack('processed')));

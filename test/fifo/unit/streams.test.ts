@@ -261,7 +261,9 @@ describe('a missing sequence number', () => {
     topic: 't',
     message: hasBody ? { data: new Uint8Array(), attributes: { 'ptk-seq': '2' } } : null,
   });
-  /** Number 1 is done, 5 is parked, and the outbox knows what is said of 2, 3 and 4. */
+  /**
+   * Sets up a gap: message 1 is done, 5 is parked, and `entries` are the outbox entries of 2 to 4.
+   */
   async function missing(
     entries: Record<number, ReturnType<typeof entry>>,
     onMissing: 'report' | 'skip' = 'report',

@@ -16,7 +16,10 @@ import { gate, settled } from '../../support/time/manual-system.ts';
 
 const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
-/** Number 2 is parked, or more, and who ended number 1 died before it looked for it. */
+/**
+ * Parks message 2 and the given messages. The worker died after message 1, before it drained the
+ * parked messages.
+ */
 async function forgotten(...numbers: readonly number[]) {
   const world = fifoProcesses('park');
   const { process, records, cursor } = world;

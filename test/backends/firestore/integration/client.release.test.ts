@@ -18,20 +18,21 @@ const databases = await firestoreDatabases();
 const another = secondFirestore(databases, databases.open().projectId);
 const lines = Array.from({ length: 20 }, (_, line) => `orders/o/lines/l${line + 10}`);
 const transactions = searchSize({ usual: 12, search: 200 });
-/** Outside of a transaction, and as often inside. */
+/** The number of concurrent reads outside a transaction, and again inside transactions. */
 const readings = searchSize({ usual: 4, search: 20 });
 const right = { count: 20, total: 2_000 };
 /**
- * Google's client waits about 1 s before it retries. Tests that end as not run must not be
- * concurrent, or the wrong one is marked.
+ * These tests run concurrently, because Google's client waits about 1 s before it retries. On
+ * Google's emulator they run serially: a concurrent test that ends as "not run" would mark the
+ * wrong test.
  */
 const waitingTogether = { concurrent: !isOfficial };
 const clients: Firestore[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.terminate())));
 
 /**
- * For each of so many streams, after how many of the 20 lines it breaks. The first one breaks
- * before it has sent any.
+ * For each response stream, the number of order lines (of 20) that it sends before it breaks. The
+ * first stream breaks before it sends any.
  */
 function breakPoints(streams: number): number[] {
   const random = seededRandom(seed);
@@ -40,7 +41,7 @@ function breakPoints(streams: number): number[] {
   );
 }
 
-/** An order of 20 lines of 100 cents each, and a client of the kind that is tried. */
+/** Stores an order of 20 lines of 100 cents each, and connects the client under test. */
 async function order(connect: (projectId: string) => Firestore | Promise<Firestore>) {
   const { projectId, client } = databases.open();
   const writer = client();
@@ -55,7 +56,7 @@ async function order(connect: (projectId: string) => Firestore | Promise<Firesto
 const withSettings = (projectId: string) =>
   firestoreClient(databases.emulator.firestore.address, projectId, firestoreSettings());
 
-/** As the manual of 0.1.0 had users make it. */
+/** A client configured as the 0.1.0 manual advised, with only `gaxServerStreamingRetries`. */
 const withFlagAlone = (projectId: string) =>
   firestoreClient(databases.emulator.firestore.address, projectId, {
     gaxServerStreamingRetries: true,
@@ -75,7 +76,7 @@ async function ofDeployables(projectId: string): Promise<Firestore> {
   });
 }
 
-/** As `firebase-admin` has one, made by itself. */
+/** A client from a second copy of the Firestore package, like the client of `firebase-admin`. */
 function ofAnotherCopy(projectId: string): Firestore {
   const db = new another.copy.Firestore({
     projectId,
@@ -173,8 +174,8 @@ describe.each([
       const { db, projectId } = await order(connect);
       const points = breakPoints(readings - 1);
       /**
-       * The results of reads that all break but one. An aggregation has one response, so only the
-       * first of them breaks.
+       * Runs concurrent reads, breaks the streams of all but one, and returns the successful
+       * results. An aggregation has a single response, so only the first aggregation stream breaks.
        */
       const broken = async (reading: () => Promise<unknown>) => {
         const stop = breakStreams(

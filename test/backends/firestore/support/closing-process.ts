@@ -3,7 +3,9 @@ import { firestoreClient } from '../../../../src/shared/backends/firestore/clien
 import { firestoreRecordStore } from '../../../../src/shared/backends/firestore/records.ts';
 import { system } from '../../../../src/shared/core/time.ts';
 
-/** Closes its client while a read waits to be tried again, and has nothing more to do. */
+/**
+ * A program that closes its Firestore client while a read waits for a retry, and should then exit.
+ */
 const [made, projectId = ''] = process.argv.slice(2);
 const settings = { projectId };
 const db = made === 'firestoreClient' ? firestoreClient(settings) : new Firestore(settings);

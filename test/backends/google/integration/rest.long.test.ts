@@ -131,7 +131,7 @@ describe('records by REST', () => {
 describe('a read by REST', () => {
   const told = (status: string) => JSON.stringify([{ error: { status, message: 'no' } }]);
 
-  /** Of a server that answers so once, and then that the document is missing. */
+  /** Reads from a server that sends this response once, and then reports a missing document. */
   async function readAfter(status: number, text: string) {
     let calls = 0;
     const server = createServer((request, response) => {

@@ -4,7 +4,9 @@ import { pubsubPublisher } from '../../../../src/shared/backends/google/pubsub.t
 
 type Request = { topic: string; messages: readonly object[] };
 
-/** A connected client of Google's that records its requests, or fails each. */
+/**
+ * A publisher on a fake Pub/Sub client that records its requests, and fails them with `failure`.
+ */
 function client(failure?: Error) {
   const requests: Request[] = [];
   const publish = async (request: Request) => {

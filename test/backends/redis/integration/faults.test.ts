@@ -20,11 +20,11 @@ const connect = (url: string) =>
     // Without a listener a broken connection would end the process.
     .on('error', () => undefined)
     .connect();
-/** One try to own a key for so long; answers the owner that is there, or nil to the winner. */
+/** Tries once to claim a key for `keepMs`. Returns the current owner, or null on success. */
 const claim = (client: Client, key: string, token: string, keepMs = 3_600_000) =>
   client.set(key, token, { condition: 'NX', expiration: { type: 'PX', value: keepMs }, GET: true });
 
-/** A worker that remembers nothing itself: every delivery asks the store. */
+/** A dedup worker without a local cache, so that every delivery queries the store. */
 function worker(client: Client, storeTimeoutMs = 60_000) {
   const store = redisRecordStore<DedupRecord>(client, 'ptk:dedup:');
   const runs: string[] = [];
@@ -169,7 +169,7 @@ describe('Redis, out of memory', () => {
 
   test('conformance 96: noeviction nacks new messages, and duplicates are still detected', async () => {
     const { runs, deliver } = worker(client);
-    // A refused claim is sent again until the store's timeout is over.
+    // A rejected claim is retried until the store timeout, so this worker has a short timeout.
     const hasty = worker(client, 100);
     await deliver('early');
     await client.configSet({ 'maxmemory-policy': 'noeviction', maxmemory: '1' });

@@ -50,7 +50,7 @@ describe.each(Object.keys(clients) as (keyof typeof clients)[])('%s', (name) => 
 test('a cluster behind ioredis has keys on every node', async () => {
   const client = clients['ioredis cluster']();
   onTestFinished(() => client.disconnect());
-  // The cluster belongs to this file. A fixed prefix gives fixed hash slots.
+  // Only this file uses the cluster, so the prefix can be fixed, which gives fixed hash slots.
   const store = redisRecordStore<Note>(ioredisClient(client), 'ptk:spread:');
   const before = await cluster.sizes();
   for (let key = 0; key < 30; key++) await store.put(`billing~${key}`, note('r'), 'absent', hourMs);

@@ -8,7 +8,7 @@ import { nameAuthority, testAuthority } from '../../../support/servers/redis-ser
 import { stretchSystemTimeouts } from '../../../support/time/patient-system.ts';
 import { claimedWith } from '../support/opened-stores.ts';
 
-/** Each cluster takes two seconds until it is ready. */
+/** Each Redis cluster takes two seconds to become ready. */
 describe('the store that a deployable opens', () => {
   const authorities = [
     ['with an authority that Node trusts', 'server', testAuthority, ''],

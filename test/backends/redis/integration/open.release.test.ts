@@ -44,7 +44,7 @@ describe('the store that a deployable opens', () => {
         await rm(folder, { recursive: true });
       }
     };
-    /** The client keeps trying, so the start fails when its 5 s are over. */
+    /** The client keeps reconnecting, so startup fails only after its timeout of 5 s. */
     const expectCertificateRefused = async (environment: Environment) => {
       const warnings: object[] = [];
       const outcome = claimedWith(environment, warnings).catch((error: unknown) => error);

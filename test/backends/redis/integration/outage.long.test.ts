@@ -28,7 +28,7 @@ const open = (url: string, options = {}) =>
 const isReady = (client: { once(event: 'ready', listener: () => void): unknown }) =>
   new Promise<void>((resolve) => client.once('ready', resolve));
 
-/** A worker that remembers nothing itself, and what it tells the world. */
+/** A dedup worker without a local cache. Its log lines, metrics and handler runs are recorded. */
 function worker(
   client: RedisClient,
   meanwhile: () => Promise<unknown>,
@@ -65,7 +65,7 @@ function worker(
 
 describe('when Redis is unavailable', () => {
   const unavailable = { kind: 'nack', reason: 'storeUnavailable' };
-  /** No call can succeed here, so its timeout may be short. */
+  /** No store call can succeed in these tests, so the store timeout can be short. */
   const hastyWorker = (client: RedisClient) => worker(client, async () => undefined, system, 100);
 
   const node = (port: number, options = {}) => {
@@ -136,7 +136,7 @@ describe('when Redis is unavailable', () => {
     const primary = await startRedisServer('--repl-diskless-sync-delay', '0');
     const replica = await startRedisServer('--replicaof', `127.0.0.1 ${primary.port}`);
     const client = await open(replica.url).connect();
-    // While it loads the primary's data it would answer LOADING.
+    // The replica responds with LOADING until it has loaded the primary's data.
     await expect.poll(() => client.info('replication')).toContain('master_link_status:up');
     const { runs, deliver } = hastyWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);

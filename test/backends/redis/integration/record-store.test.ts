@@ -95,7 +95,8 @@ describe('redisRecordStore', () => {
   });
 
   test('the claim of one key takes one round trip, and so does a duplicate', async () => {
-    // On the shared server another test may load the script first.
+    // Uses a private server, because another test may load the Lua script on the shared server
+    // first.
     const server = await startRedisServer();
     const client = await connect(server.url);
     onTestFinished(() => client.close().then(server.kill));

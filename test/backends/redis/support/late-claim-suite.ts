@@ -78,7 +78,7 @@ async function claiming([kind, open]: Connect) {
   const prefix = newKeyPrefix();
   const store = redisRecordStore<Note>(client, prefix, { patienceMs });
   const claim = (key: string) => store.put(key, note('r'), 'absent', 3_600_000);
-  /** A claim has only `patienceMs`, which a client that is still connecting may exceed. */
+  /** Retries the claim, because a client that is still connecting may exceed `patienceMs`. */
   const untilClaimed = (key: string) =>
     expect.poll(() => claim(key).catch(() => undefined)).toBeDefined();
   await untilClaimed('before');
@@ -117,7 +117,7 @@ export function lateClaimSuite(tried: readonly (keyof typeof clients)[]): void {
     test.each(tried)('with %s whose connection was cut', async (name) => {
       const { network, claim, untilClaimed, keys, close } = await claiming(clients[name]);
       await network.cut();
-      // The first one finds out that the connection is gone.
+      // The first claim makes the client notice that the connection is gone.
       await expect(claim('first')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
       await expect(claim('late')).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
       await network.mend();

@@ -19,7 +19,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** Whether a client that trusts the file alone trusts the server. */
+/** Whether a TLS client that trusts only this CA accepts the server's certificate. */
 function trusts(ca: string): Promise<boolean> {
   const { port } = server.address() as AddressInfo;
   return new Promise((resolve, reject) => {

@@ -13,7 +13,7 @@ import { type Backend, startBackend } from '../../../support/servers/backend.ts'
 import { gate } from '../../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../../support/time/patient-system.ts';
 
-/** No ack deadline of the embedded emulator passes unless a test advances this. */
+/** Ack deadlines in the embedded emulator expire only when a test advances this clock. */
 const time = manualTime();
 let emulator: Backend;
 let pubsub: PubSub;
@@ -54,7 +54,7 @@ test('with the real client, a message that finishes during close is acked and no
   const closed = pull.close();
   hold.open();
   await closed;
-  // A message that was not acked would be available again after this.
+  // An unacked message would be redelivered after this time.
   await time.advance(600_000);
 
   const last = gate();
@@ -79,7 +79,7 @@ test('with the real client, a message that finishes during close is acked and no
 
 test('with the real client, a pull on a missing subscription recovers once that is created', async () => {
   const [refused, received] = [gate(), gate()];
-  // Seconds pass at once.
+  // Timers of up to 10 s fire after 1 ms.
   const clock = {
     ...system.clock,
     after: (delayMs: number, run: () => void) =>
@@ -103,7 +103,7 @@ test('with the real client, a pull on a missing subscription recovers once that 
   await pull.close();
 });
 
-/** A store whose records a test can look at. */
+/** An in-memory store that exposes the states of its records. */
 function visibleStore() {
   const memory = memoryRecordStore<DedupRecord>(system.clock);
   const records = new Map<string, DedupRecord>();
@@ -167,6 +167,6 @@ test('close nacks waiting messages, finishes running handlers and leaves no clai
   await expect.poll(() => others.length).toBe(19);
   await other.close();
   expect(others.at(-1)).toBe('first last');
-  // The client has closed too, and understood for how long it may take.
+  // No warnings: the Pub/Sub client closed too, and accepted the close timeout that it was given.
   expect(warned).toEqual([]);
 });

@@ -13,7 +13,7 @@ import { newProjectId } from '../../../support/data/unique-names.ts';
 import { type Gate, gate } from '../../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../../support/time/patient-system.ts';
 
-/** Google's emulator is not asked: it knows no exactly-once delivery. */
+/** Runs only on the embedded emulator, because Google's has no exactly-once delivery. */
 let emulator: Emulator;
 let pubsub: PubSub;
 const time = manualTime();
@@ -41,12 +41,12 @@ afterAll(async () => {
 });
 
 /**
- * Later than what the client sends for the delivery before: one request for both would fail for
- * both.
+ * Delays the redelivery until the client has sent its requests for the previous delivery. If one
+ * request carried both ack ids, it would fail for both.
  */
 const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 1 } };
 
-/** A pull under dedup from an exactly-once subscription, and what the client received for it. */
+/** Pulls from an exactly-once subscription with deduplication, and records the deliveries. */
 async function pulled(name: string, handler: Handler) {
   const [topic] = await pubsub.createTopic(name);
   const [subscription] = await topic.createSubscription(name, {
@@ -107,7 +107,7 @@ describe('with exactly-once delivery and the real client', () => {
     );
     await started.opened;
     const [first] = deliveries;
-    // From elsewhere, so that the client does not know that its ack id is stale.
+    // Nacks with a raw request, so the subscriber does not know that its ack id is stale.
     const reqOpts = {
       subscription: subscription.name,
       ackIds: [first?.ackId],
@@ -119,7 +119,7 @@ describe('with exactly-once delivery and the real client', () => {
         resolve,
       ),
     );
-    // What the client itself calls, up to 54 s later.
+    // The client would send this deadline extension itself, up to 54 s later.
     await expect(first?.modAckWithResponse(60)).rejects.toThrow('INVALID');
     expect(signal?.reason).toMatchObject({
       message: expect.stringContaining('Pub/Sub refused to extend the delivery: INVALID'),

@@ -45,7 +45,7 @@ test('the settings of a subscription are read from its metadata', async () => {
   expect(await subscriptionOf(subscription)).toEqual({
     ackDeadlineSeconds: 90,
     retentionSeconds: 86_400,
-    // Google's emulator shows it on the topic alone.
+    // Google's emulator reports the topic's retention only on the topic.
     topicRetentionSeconds: isOfficial ? undefined : 1_209_600,
     retainAcked: true,
     maxDeliveryAttempts: 7,

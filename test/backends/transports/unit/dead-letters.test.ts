@@ -18,7 +18,7 @@ import { manualSystem } from '../../../support/time/manual-system.ts';
 
 const why = { kind: 'deadLetter', reason: 'malformed', detail: 'ptk-seq is "1e3"' } as const;
 
-/** A topic with the limits of Pub/Sub, and what was published to it. */
+/** A fake dead-letter topic that enforces Pub/Sub's limits and records the published messages. */
 function setUp(isRefused: (message: OutgoingMessage) => boolean = () => false) {
   const published: OutgoingMessage[] = [];
   const publisher = {

@@ -9,7 +9,7 @@ import { gate, manualSystem } from '../../../support/time/manual-system.ts';
 
 const closing = ['closeOptions', 'closed'];
 
-/** One delivery runs until the test ends it; the others wait. */
+/** A pull with a concurrency of 1, whose handler blocks until the test opens `hold`. */
 function busyPull() {
   const hold = gate();
   const signals: AbortSignal[] = [];

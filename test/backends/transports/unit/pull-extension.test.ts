@@ -9,7 +9,7 @@ const timeIsOver = 'the ack deadline is no longer extended: 5000 ms have passed 
 const refused = 'Pub/Sub refused to extend the delivery: INVALID : late';
 const refusing = { modAckWithResponse: () => Promise.reject(new Error('INVALID : late')) };
 
-/** A pull whose handler has its signal, and ends by a verdict when the test says so. */
+/** A pull whose handler records its abort signal, and returns `verdict` when `hold` opens. */
 function waitingPull(verdict: Verdict = ack('processed')) {
   const hold = gate();
   const signals: AbortSignal[] = [];

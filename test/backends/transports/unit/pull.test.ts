@@ -139,7 +139,7 @@ describe('a subscription that its client closes', () => {
     for (let time = 1; time <= 2; time++) {
       fake.emit('error', new Error('PERMISSION_DENIED'));
       fake.emit('close');
-      // Between half of ten seconds and all of them.
+      // The delay before reopening is random, between 5 and 10 s. Here it is 7.5 s.
       await system.time.advance(7_499);
       expect(fake.done).toHaveLength(time - 1);
       await system.time.advance(1);

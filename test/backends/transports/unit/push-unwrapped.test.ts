@@ -30,8 +30,8 @@ const wrapped = (messageId: string, data: Uint8Array = order) => ({
 });
 
 /**
- * What becomes of requests at a handler that takes every message, of a function that knows its
- * subscription.
+ * A push endpoint that is configured with its subscription, and whose handler acks every message.
+ * Records the outcome of each request.
  */
 function setUp() {
   const handled: Message[] = [];

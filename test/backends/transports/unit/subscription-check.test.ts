@@ -7,7 +7,7 @@ import {
 } from '../../../../src/shared/backends/transports/subscription.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 
-/** A pull subscription that fits the defaults: a lease of 60 s, records of 8 days. */
+/** A pull subscription that suits the defaults: a lease of 60 s and a dedup TTL of 8 days. */
 const fitting: SubscriptionFacts = {
   ackDeadlineSeconds: 10,
   retentionSeconds: 604_800,

@@ -10,7 +10,7 @@ const emulator = await embeddedFirestore();
 const { target, faults } = emulator;
 afterAll(() => emulator.stop());
 
-/** Concurrent, because the client backs off for about eight seconds in each. */
+/** Concurrent, because the client backs off for about eight seconds in each test. */
 describe.concurrent('Firestore aborts: embedded', () => {
   for (const { aborts, code } of [
     { aborts: 4, code: 'OK' },

@@ -22,7 +22,7 @@ const root = `${database}/documents`;
 const [there, missing] = [`${root}/c/there`, `${root}/c/missing`];
 
 const text = (bytes: number) => ({ stringValue: 'a'.repeat(bytes) });
-/** So many bytes, the first two of one character. */
+/** A name of `bytes` bytes. Its first character takes two bytes. */
 const named = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
 const nested = (depth: number): object =>
   depth === 0 ? text(1) : { mapValue: { fields: { m: nested(depth - 1) } } };
@@ -39,12 +39,12 @@ const written = (name: string, fields: object = {}, more: object = {}) => ({
 const stored = (field: string, value: object) =>
   committed(written(`${root}/c/limits`, { [field]: value }));
 /**
- * A document of so many bytes: 32 and its name of 23, two names of 2, two texts with one byte more
- * than they hold.
+ * Commits a document of exactly `bytes` bytes. The overhead is 61 bytes: 32 for the document, 23
+ * for its name, 2 for each of two field names, and 1 for each of two strings.
  */
 const sized = (bytes: number) =>
   committed(written(`${root}/c/size`, { a: text(1_000_000), b: text(bytes - 1_000_061) }));
-/** Writes whose fields take so many bytes in all. */
+/** Commits writes whose fields total `bytes` bytes. */
 const payload = (bytes: number) =>
   committed(
     ...[...Array<number>(10).fill(1_000_000), bytes - 10_000_000].map((each, index) =>

@@ -16,7 +16,7 @@ const emulator = await embeddedFirestore(manualTime(Date.now()));
 afterAll(() => emulator.stop());
 
 for (const target of firestoreTargets(emulator)) {
-  // Most of the time is the client's back-off between attempts.
+  // These tests spend most of their time in the client's back-off between attempts.
   describe(`Firestore transactions under contention: ${target.name}`, () => {
     statement(
       target,
@@ -24,9 +24,9 @@ for (const target of firestoreTargets(emulator)) {
       '50 that add to one counter at once lose nothing, and none fails',
       withFirestore(target, async (db) => {
         const counter = db.doc('c/counter');
-        // The client's random back-off separates retries only on a machine that is fast enough,
-        // which `npm run bench -- emulator` checks. Here all first attempts collide, and retries
-        // take turns. Google's emulator decides by its locks.
+        // The client's random back-off separates retries only on a fast machine, which `npm run
+        // bench -- emulator` checks. So on the embedded emulator, this test makes all first
+        // attempts collide and then serializes the retries. Google's emulator uses its own locks.
         const isForced = target.name === 'embedded';
         const allHaveRead = barrier(50);
         const ends: Promise<unknown>[] = [];
@@ -46,8 +46,8 @@ for (const target of firestoreTargets(emulator)) {
         };
         for (let index = 0; index < 50; index++)
           ends.push(codeOf(db.runTransaction(incrementOf(index))));
-        // All end before the client does: one that tries again after that throws outside of the
-        // test.
+        // Waits for all transactions before the client closes. A later retry would throw outside
+        // the test.
         const codes = await Promise.all(ends);
         expect(new Set(codes)).toEqual(new Set(['OK']));
         expect((await counter.get()).get('n')).toBe(50);

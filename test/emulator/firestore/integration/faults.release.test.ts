@@ -18,7 +18,7 @@ afterAll(() => emulator.stop());
 const failCommits = (kind: FaultKind, resource: string, times: number) =>
   faults.add({ kind, rpc: 'Firestore.Commit', resource, times });
 
-/** At once, since most of their time is the client's own wait between tries. */
+/** Concurrent, because these tests mostly wait for the client's back-off between retries. */
 describe.concurrent('Firestore faults: embedded', () => {
   statement(
     target,
@@ -96,7 +96,7 @@ describe.concurrent('Firestore faults: embedded', () => {
   );
 });
 
-/** With dice and a clock that nobody else moves. */
+/** These tests have their own emulator, so no other test affects its random faults or clock. */
 describe('Firestore slow calls and closed streams: embedded', async () => {
   const own = await embeddedFirestore(manualTime());
   afterAll(() => own.stop());

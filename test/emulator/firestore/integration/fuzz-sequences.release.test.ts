@@ -5,7 +5,7 @@ import { fuzzTimeoutMs } from '../../../support/clients/fuzz-service.ts';
 import { wireService } from '../../../support/clients/wire-client.ts';
 import { picked, type Steps, walks } from '../../support/fuzz-sequences.ts';
 
-// Plain writes wait for the transactions that the steps before left open.
+// A short lock timeout, because plain writes wait for transactions that earlier steps left open.
 const embedded = await embeddedFirestore(realTime(), { lockTimeoutMs: 10 });
 afterAll(embedded.stop);
 const { ask } = wireService('firestore', embedded.target.address);
@@ -23,9 +23,9 @@ const values = [
 const conditions = [null, null, null, { exists: true }, { exists: false }];
 const operators = ['EQUAL', 'LESS_THAN', 'GREATER_THAN_OR_EQUAL', 'NOT_EQUAL', 'ARRAY_CONTAINS'];
 
-/** Transactions that may be over. */
+/** The ids of all transactions begun so far. Some may have ended. */
 const begun: Uint8Array[] = [];
-/** One of them, or none. */
+/** Picks one of those transactions, or no transaction. */
 const transaction = (pick: number) =>
   begun.length === 0 || pick % 2 === 0 ? {} : { transaction: picked(begun, pick) };
 

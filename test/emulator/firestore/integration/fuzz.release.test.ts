@@ -4,7 +4,7 @@ import { embeddedFirestore, firestoreTargets } from '../../../support/clients/fi
 import { fuzzService, takesEmptyRequests } from '../../../support/clients/fuzz-service.ts';
 import { wireService } from '../../../support/clients/wire-client.ts';
 
-// Plain writes wait for the transactions that the requests before left open.
+// A short lock timeout, because plain writes wait for transactions that earlier requests left open.
 const embedded = await embeddedFirestore(realTime(), { lockTimeoutMs: 20 });
 afterAll(embedded.stop);
 const { client, methods, ask } = wireService('firestore', embedded.target.address);
@@ -66,7 +66,8 @@ fuzzService({
   alsoAllowed: ['ABORTED'],
 });
 
-// One for all: a suite of Google's emulator would hold no test but in the conformance run.
+// One suite for all targets. A separate suite for Google's emulator would be empty, except in the
+// conformance run.
 describe('Firestore, empty requests', () => {
   for (const target of firestoreTargets(embedded))
     takesEmptyRequests(target, methods, { differs: 'answers UNKNOWN to ExecutePipeline' });

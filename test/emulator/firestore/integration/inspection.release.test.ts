@@ -134,7 +134,7 @@ describe('Firestore inspection: embedded', () => {
         billed: { reads: 1, writes: 3, deletes: 0, refused: 1 },
         nested: { reads: 2, writes: 0, deletes: 1, refused: 1 },
       });
-      // The name 7 + 2 + 16, the field 2 + 8, and 32 for any document.
+      // Bytes: 7 + 2 + 16 for the name, 2 + 8 for the field, and 32 of overhead per document.
       expect(emulator.storedBytes().billed).toBe(67);
     }),
   );

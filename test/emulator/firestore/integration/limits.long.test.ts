@@ -29,7 +29,7 @@ const onFields = (query: Query, count: number, op: '==' | '>') =>
 const contains = (field: string) => Filter.where(field, 'array-contains', 1);
 const isOne = (field: string) => Filter.where(field, '==', 1);
 
-/** Each limit with a query that breaks it, and one that only just keeps it. */
+/** For each limit, a query that exceeds it and a query that is just within it. */
 const limitsOf = (
   c: CollectionReference,
 ): Record<string, readonly [refused: Query, taken?: Query]> => ({

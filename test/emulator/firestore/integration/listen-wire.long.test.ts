@@ -36,7 +36,7 @@ function openListen() {
       stream.write({ database, addTarget: { targetId: 2, ...addTarget } }),
     end: () => stream.end(),
     cancel: () => stream.cancel(),
-    /** The next answers as short texts, each kind with the targets and the document it is about. */
+    /** The next `count` responses as short strings, each with its kind, target ids and document. */
     async next(count: number): Promise<string[]> {
       const texts: string[] = [];
       while (texts.length < count) texts.push(shortened((await answers.next()).value));

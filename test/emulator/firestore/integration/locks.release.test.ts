@@ -18,7 +18,7 @@ afterAll(() => emulator.stop());
 const waitingCommits = (count: number) =>
   expect.poll(() => emulator.waitingCommits(), { interval: 1 }).toBe(count);
 
-/** A transaction that has read, and stays open until it is told how to end. */
+/** Opens a transaction that reads a document, and stays open until `end` is called. */
 async function openTransaction(
   db: Firestore,
   path: string,

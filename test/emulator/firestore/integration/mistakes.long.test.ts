@@ -62,7 +62,7 @@ describe('Firestore mistakes: embedded', () => {
   test(
     'a mistake in a query reaches the caller of the client at once, without the tries of its own transport',
     withFirestore(target, async (db, projectId) => {
-      // It counts the calls.
+      // This fault only serves to count the calls.
       const stop = faults.add({
         kind: 'slow-call',
         rpc: 'Firestore.RunQuery',

@@ -23,8 +23,8 @@ let folders = 0;
 const newFolder = () => join(root, String(folders++));
 
 /**
- * Runs with an emulator on a folder; time starts at the same instant for each, as a clock that was
- * set back would.
+ * Runs `run` against an emulator that persists to `folder`. Each emulator starts at the same time,
+ * as if the clock had been set back.
  */
 async function on(
   folder: string,
@@ -40,7 +40,7 @@ async function on(
   }
 }
 
-/** The folder as a process killed at this moment leaves it. */
+/** Copies the data folder, to capture the state that a kill at this moment would leave. */
 function killed(folder: string): string {
   const copy = newFolder();
   cpSync(folder, copy, { recursive: true });

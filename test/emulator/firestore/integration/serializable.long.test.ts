@@ -26,7 +26,7 @@ afterEach(() => {
   time.close();
 });
 
-/** A read that can be asked again; what it answers is compared as text. */
+/** A repeatable read, whose result is compared as a string. */
 type Question = (consistency: Consistency) => { readonly answer: string; readonly begun: Buffer };
 
 function documentQuestion(id: number): Question {

@@ -99,8 +99,8 @@ for (const target of firestoreTargets(emulator)) {
         await Promise.all([add('one'), add('other')]);
         expect((await db.doc('c/a').get()).data()).toEqual({ one: true, other: true });
         expect(runs).toBe(3);
-        // Only `npm run conformance` gets here, and expects this to fail: no machine brings
-        // Google's emulator below its lock timeout.
+        // Only `npm run conformance` runs this check, and expects it to fail: on any machine,
+        // Google's emulator takes at least its lock timeout.
         if (target.name === 'google') expect(performance.now() - startedAtMs).toBeLessThan(2_000);
       }),
       {

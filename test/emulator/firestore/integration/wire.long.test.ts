@@ -16,7 +16,7 @@ const increment = (by: number | string) => ({ fieldPath: 'n', increment: integer
 const readWrite = { newTransaction: { readWrite: {} } };
 const inC = { from: [{ collectionId: 'c' }] };
 
-/** What one answer of a stream holds. */
+/** Lists the parts that are present in one streamed response. */
 const heldBy = ({ transaction, document, found, missing, readTime }: RawAnswer) =>
   [
     transaction?.length && 'transaction',

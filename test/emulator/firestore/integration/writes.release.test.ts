@@ -69,7 +69,7 @@ for (const target of firestoreTargets(emulator)) {
         expect(await codeOf(doc.delete(ahead))).toBe('INVALID_ARGUMENT');
         expect(await codeOf(doc.update({ n: 2 }, tooFine))).toBe('INVALID_ARGUMENT');
         expect((await doc.get()).data()).toEqual({ n: 1 });
-        // A writer whose document was deleted has lost a race, and made no mistake.
+        // An update of a deleted document is a lost race, not an invalid request.
         expect(await codeOf(db.doc('c/missing').update({ n: 2 }, ahead))).toBe(
           'FAILED_PRECONDITION',
         );
@@ -283,7 +283,7 @@ for (const target of firestoreTargets(emulator)) {
       78,
       'a document above 1 MiB is refused with INVALID_ARGUMENT, and one just below is kept',
       withFirestore(target, async (db) => {
-        // 20 for the name c/a, 5 + 1 for text, 2 + 1 for b, 32 for the document.
+        // Bytes: 20 for the name `c/a`, 5 + 1 for `text`, 2 + 1 for `b`, and 32 for the document.
         const a = 'x'.repeat(500_000);
         expect(await codeOf(db.doc('c/a').set({ text: a, b: 'x'.repeat(548_515) }))).toBe('OK');
         expect(await codeOf(db.doc('c/a').set({ text: a, b: 'x'.repeat(548_516) }))).toBe(

@@ -1,4 +1,4 @@
-/** Lets nobody pass before `parties` have come. */
+/** Returns a function whose promise resolves once it has been called `parties` times. */
 export function barrier(parties: number): () => Promise<void> {
   const { promise, resolve } = Promise.withResolvers<void>();
   let come = 0;

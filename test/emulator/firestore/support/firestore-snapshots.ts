@@ -5,10 +5,10 @@ import type {
   QuerySnapshot,
 } from '@google-cloud/firestore';
 
-/** The snapshots of a listener, one after the other; it stops at the end of the block. */
+/** A listener's snapshots, in order. With `using`, the listener stops at the end of the block. */
 export type Snapshots<Snapshot> = Disposable & {
   next(): Promise<Snapshot>;
-  /** Goes on until one fits; returns it with those before it. */
+  /** Reads snapshots until one matches, and returns all snapshots that were read. */
   until(fits: (snapshot: Snapshot) => boolean): Promise<Snapshot[]>;
   stop(): void;
 };
@@ -54,7 +54,7 @@ function collect<Snapshot>(
   };
 }
 
-/** What a snapshot tells of each change: its type, the document, and a number of it. */
+/** Formats each change in a snapshot as its type, the document id and the field `n`. */
 export function changesOf(snapshot: QuerySnapshot): string[] {
   return snapshot.docChanges().map(({ type, doc }) => `${type} ${doc.id} ${doc.get('n')}`);
 }

@@ -10,10 +10,7 @@ const committed: CommitResult = {
   response: { writeResults: [], commitTime: { seconds: '1', nanos: 0 } },
 };
 
-/**
- * The ids of so many transactions that committed one after the other, and what the journal was
- * told.
- */
+/** Commits `count` transactions in sequence. Returns their ids, and the ids kept in the journal. */
 function committedOnes(count: number) {
   const time = manualTime(0);
   const kept = new Set<string>();

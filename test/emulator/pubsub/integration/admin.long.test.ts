@@ -221,7 +221,7 @@ for (const target of pubsubTargets(embedded)) {
   });
 }
 
-/** Google's emulator does not have it. */
+/** Google's emulator does not implement DetachSubscription. */
 describe('Pub/Sub administration: detach', () => {
   test(
     'a detached subscription has lost its messages, gets no more and cannot be pulled',

@@ -19,7 +19,9 @@ import {
 const embedded = await embeddedPubsub(manualTime());
 afterAll(embedded.stop);
 
-/** Publishes a few times, each time while `arrival` waits for the message. */
+/**
+ * Checks, several times, that the publisher gets the message id before the message is delivered.
+ */
 async function expectIdFirst(
   publish: () => Promise<unknown>,
   arrival: () => Promise<unknown>,

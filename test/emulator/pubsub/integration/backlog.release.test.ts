@@ -70,7 +70,7 @@ const modes = fc.record({
   keyBatch: fc.constantFrom(1, Number.POSITIVE_INFINITY),
 });
 
-/** Keeps what was noted as a disk would: no object is shared. */
+/** An in-memory journal that serializes its values as a disk would, so no object is shared. */
 function memoryJournal(): Journal {
   const kinds = new Map<string, Map<string, Buffer>>();
   const of = (kind: string) =>
@@ -125,7 +125,7 @@ function world(mode: Mode) {
     });
   let backlog = create();
   const all: Delivery[] = [];
-  /** Deliveries that no consumer heard the end of. */
+  /** The number of deliveries that have not been reported to their consumer as settled. */
   let out = 0;
 
   const pull = async (most: number): Promise<readonly Delivery[]> => {
@@ -181,7 +181,7 @@ function world(mode: Mode) {
   return { run, pull, backlog: () => backlog, out: () => out };
 }
 
-/** Of a key's messages without an ack, those that are out come before those that are not. */
+/** Checks that, within an ordering key, all leased messages precede all waiting messages. */
 function checkOrder(backlog: Backlog): void {
   const waiting = new Set<string>();
   for (const { message, lease } of backlog.messages()) {
@@ -206,8 +206,8 @@ describe('Pub/Sub backlog', () => {
         ]);
         if (mode.ordered) checkOrder(backlog());
       }
-      // What is out is given back; then all that is left comes, each message once, and that of a
-      // key in order.
+      // Nacks all leased messages. Every remaining message must then arrive once, and in order
+      // within its ordering key.
       for (const { lease } of backlog().messages())
         if (lease) backlog().modifyDeadline(lease.ackId, 0);
       const left = backlog()

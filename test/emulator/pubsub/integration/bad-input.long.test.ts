@@ -31,7 +31,10 @@ const [worker, once, pushed, detached, missing] = [
   'missing',
 ].map(subscription);
 const pushConfig = { pushEndpoint: `http://${await refusingAddress()}/` };
-/** In ids of the length that they have, for a long one would break Google's connection. */
+/**
+ * Ack ids that total `bytes` bytes. Each has a realistic length, because one very long id would
+ * break the connection to Google's emulator.
+ */
 const ackIds = (bytes: number) => [
   ...Array<string>(4_095).fill(`0-${'1'.repeat(126)}`),
   '0-'.padEnd(bytes - 4_095 * 128, '1'),

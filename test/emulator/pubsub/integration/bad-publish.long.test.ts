@@ -18,7 +18,7 @@ const data = Buffer.from('a');
 const many = (count: number) => Array<object>(count).fill({ data });
 const attributes = (count: number) =>
   Object.fromEntries(Array.from({ length: count }, (_, index) => [`a${index}`, '']));
-/** So many bytes, the first two of one character. */
+/** A string of `bytes` bytes. Its first character takes two bytes. */
 const text = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
 const accepted: Exception = { differs: 'takes attributes of any number and length' };
 

@@ -32,7 +32,7 @@ const retries = (least: object, most: object) => ({
   retryPolicy: { minimumBackoff: least, maximumBackoff: most },
 });
 const push = (pushEndpoint: string) => ({ pushConfig: { pushEndpoint } });
-/** Of 256 bytes with none, in characters of two bytes. */
+/** A filter of 256 bytes, mostly in two-byte characters, followed by `more`. */
 const filter = (more = '') => `attributes:"${'é'.repeat(121)}a"${more}`;
 
 const accepts9 = { differs: 'accepts 9 s' };

@@ -5,7 +5,7 @@ import { neverExtending, statement, type Target } from '../../../support/clients
 import { rawPubsub } from '../../support/pubsub-raw.ts';
 import { embeddedPubsub, withPubsub } from '../../support/pubsub-targets.ts';
 
-/** Google's emulator is not asked: it knows no exactly-once delivery. */
+/** Runs only on the embedded emulator, because Google's has no exactly-once delivery. */
 const faithful = await embeddedPubsub(manualTime());
 afterAll(faithful.stop);
 const clean = await embeddedPubsub(undefined, { exactlyOnce: 'clean' });
@@ -14,7 +14,7 @@ afterAll(clean.stop);
 const outcomeOf = (ack: Promise<string>) =>
   ack.catch((error: unknown) => (error instanceof AckError ? error.errorCode : error));
 
-/** A subscription whose messages are collected. */
+/** Creates an exactly-once subscription, and collects its messages. */
 async function collected(
   pubsub: PubSub,
   settings: object = {},
@@ -38,7 +38,9 @@ async function collected(
   };
 }
 
-/** From elsewhere, so that the client does not know. */
+/**
+ * Nacks through a separate connection, so the subscriber does not know that its ack id is stale.
+ */
 async function nack(
   target: Target,
   { name }: Subscription,
@@ -103,7 +105,7 @@ describe('Pub/Sub exactly-once delivery: the client', () => {
     51,
     'a delivery whose first extension is refused skips the callback, and is redelivered',
     withPubsub(target, async (pubsub) => {
-      // The second delivery waits until the first extension has been refused.
+      // The back-off delays the second delivery until the first extension has been refused.
       const retryPolicy = { minimumBackoff: { seconds: 2 }, maximumBackoff: { seconds: 2 } };
       const { subscription, received, publish } = await collected(pubsub, { retryPolicy });
       faults.add({

@@ -8,7 +8,7 @@ import { type RawReceived, textsOf } from '../../support/pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from '../../support/pubsub-targets.ts';
 
 const nobody = await refusingAddress();
-/** Google's emulator is not asked: it knows no exactly-once delivery. */
+/** Runs only on the embedded emulator, because Google's has no exactly-once delivery. */
 const manual = await embeddedPubsub(manualTime());
 afterAll(manual.stop);
 

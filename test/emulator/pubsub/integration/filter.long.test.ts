@@ -5,7 +5,7 @@ import { statement } from '../../../support/clients/targets.ts';
 import { textsOf } from '../../support/pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from '../../support/pubsub-targets.ts';
 
-/** Google's emulator is not asked: it takes any filter and applies none. */
+/** Runs only on the embedded emulator, because Google's accepts any filter and ignores it. */
 const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 const { target } = embedded;

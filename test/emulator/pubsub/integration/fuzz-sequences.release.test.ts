@@ -25,7 +25,7 @@ const spansMs = [1, 999, 10_000, 60_000, 600_000, 86_400_000, 32 * 86_400_000];
 const createSubscription = (index: number) =>
   ask('CreateSubscription', { name: subscriptions[index], topic: topics[0], ...settings[index] });
 
-/** The ack ids that came, of every subscription and age. */
+/** All ack ids received so far, from every subscription, including stale ids. */
 const held: string[] = [];
 type Received = { readonly receivedMessages: readonly { readonly ackId: string }[] };
 

@@ -77,7 +77,8 @@ fuzzService({
     });
     await ask('CreateSubscription', { topic, name: ordered, enableMessageOrdering: true });
     await ask('CreateSubscription', { topic, name: once, enableExactlyOnceDelivery: true });
-    // A push that fails is tried again at once, and nobody listens there.
+    // Nothing listens at the push endpoint. Without a back-off, each failed push is retried at
+    // once.
     const retryPolicy = { minimumBackoff: { seconds: 600 } };
     await ask('CreateSubscription', {
       topic,

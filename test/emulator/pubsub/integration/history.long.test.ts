@@ -9,7 +9,7 @@ const { target, time, faults } = emulator;
 afterAll(emulator.stop);
 beforeEach(emulator.reset);
 
-/** Each event as one text, with the seconds since the first. */
+/** Formats each history event as the seconds since the first event, its kind and its resource. */
 function told(messageId?: string): string[] {
   const events = emulator.history(messageId);
   const [first] = events;

@@ -52,7 +52,7 @@ for (const target of pubsubTargets(embedded)) {
           ...ordered,
           ackDeadlineSeconds: longestAckSeconds,
         });
-        // On Google's emulator a deadline that a busy machine misses would bring messages twice.
+        // On Google's emulator, a busy machine could miss a short deadline and get duplicates.
         const deadline = Duration.from({ seconds: longestAckSeconds });
         subscription.setOptions({ minAckDeadline: deadline, maxAckDeadline: deadline });
         const publisher = pubsub.topic('orders', { messageOrdering: true });
@@ -214,7 +214,8 @@ describe('Pub/Sub ordering: manual time', () => {
         const received = await raw.pull(subscription);
         expect(textsOf(received)).toEqual(['1', '2', 'poison']);
         await raw.modifyDeadline(subscription, only(received, 'poison'), 0);
-        // A nack of the first brings all of them again, and counts for itself alone.
+        // Nacking the first message redelivers all three, but counts as an attempt only for the
+        // first.
         await raw.modifyDeadline(subscription, only(received, attempt < 5 ? '1' : '2'), 0);
         if (attempt === 5) await raw.acknowledge(subscription, only(received, '1'));
       }

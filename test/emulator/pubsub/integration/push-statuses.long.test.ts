@@ -7,15 +7,13 @@ import { embeddedPubsub, pubsubTargets, withRawPubsub } from '../../support/pubs
 
 type Push = { readonly message: Readonly<Record<string, unknown>>; readonly subscription: string };
 
-/** What other files show in manual time, here on any emulator. */
+/** Repeats in real time, on every emulator, what other files test on a manual clock. */
 const embedded = await embeddedPubsub(realTime());
 const pushes: Push[] = [];
 const textOf = ({ message }: Push) => Buffer.from(String(message.data), 'base64').toString();
 const pushed = (text: string) => pushes.filter((push) => textOf(push) === text).length;
 
-/**
- * Answers a message with the status that it is named by the first time, and with 204 after that.
- */
+/** Responds to a message's first push with the status in its text, and to later pushes with 204. */
 const endpoint = createServer(async (request, response) => {
   const chunks: Buffer[] = [];
   for await (const chunk of request) chunks.push(chunk);
@@ -94,7 +92,8 @@ for (const target of pubsubTargets(embedded)) {
           const texts = statuses.map((status) => `${target.name}-ack ${status}`);
           await raw.publish(topic, texts);
           await expect.poll(() => texts.map(pushed)).toEqual(texts.map(() => 1));
-          // By the time this one came again, each of the others would have.
+          // By the time this message is redelivered, any unacked earlier message would be
+          // redelivered too.
           const later = `${target.name}-after-${statuses} 500`;
           await raw.publish(topic, [later]);
           await expect.poll(() => pushed(later)).toBe(2);

@@ -7,7 +7,7 @@ import { type RawPubsub, rawPubsub } from '../../support/pubsub-raw.ts';
 import { codeOf } from '../../support/pubsub-targets.ts';
 import { type PushEndpoint, pushEndpoint } from '../support/push-endpoint.ts';
 
-/** Google's emulator is not asked: it sends pushes without a token. */
+/** Runs only on the embedded emulator, because Google's sends pushes without a token. */
 const emulator = await startEmulator();
 const { identity } = emulator;
 const target: Target = { name: 'embedded', address: emulator.pubsub.address };
@@ -47,7 +47,7 @@ async function push(
   };
 }
 
-/** What Google's own library makes of the token, with the keys as the emulator serves them. */
+/** Verifies the token with Google's auth library, against the keys that the emulator serves. */
 async function verified(authorization: string | undefined, audience: string) {
   const answer = await fetch(`http://${target.address}/oauth2/v3/certs`);
   const { keys } = (await answer.json()) as { readonly keys: readonly object[] };

@@ -17,7 +17,7 @@ let endpoint: Server;
 let url = '';
 let raw: RawPubsub;
 let pushes: Push[] = [];
-/** Status by number of push; 0 gives no answer. */
+/** Returns the HTTP status for the nth push. 0 means no response. */
 let answer: (push: number) => number = () => 204;
 let project = 0;
 

@@ -19,8 +19,8 @@ import {
 } from '../../support/pubsub-targets.ts';
 
 /**
- * What other files show in manual time, here on any emulator: with real waits, which is why they
- * run all at once.
+ * Repeats in real time, on every emulator, what other files test on a manual clock. The tests run
+ * concurrently, because they mostly wait.
  */
 const embedded = await embeddedPubsub(realTime());
 afterAll(embedded.stop);
@@ -30,7 +30,7 @@ const unhurried = { ackDeadlineSeconds: longestAckSeconds };
 const exactlyOnce = { ...unhurried, enableExactlyOnceDelivery: true };
 const noRetryPolicy = { differs: 'applies no retry policy to a pull' };
 
-/** Pulls until something comes. */
+/** Pulls until at least one message arrives. */
 const pullSome = (raw: RawPubsub, subscription: string) =>
   vi.waitFor(
     async () => {
@@ -42,8 +42,8 @@ const pullSome = (raw: RawPubsub, subscription: string) =>
   );
 
 /**
- * For lower bounds only. The call includes what starts the wait, so a busy machine can only
- * lengthen the result.
+ * Measures a call's duration, for lower bounds only. The call includes the action that starts the
+ * wait, so a busy machine can only increase the result.
  */
 async function msOf(call: () => Promise<unknown>): Promise<number> {
   const startedAtMs = performance.now();
@@ -52,7 +52,7 @@ async function msOf(call: () => Promise<unknown>): Promise<number> {
 }
 
 for (const target of pubsubTargets(embedded)) {
-  // No `expect.poll` in concurrent tests: it would take another's for its own.
+  // Concurrent tests must not use `expect.poll`, which would be attributed to the wrong test.
   describe.concurrent(`Pub/Sub in real time: ${target.name}`, () => {
     for (const { number, title, ackDeadlineSeconds } of [
       {

@@ -20,7 +20,7 @@ const { time } = manual;
 type Held = [subscription: string, received: readonly RawReceived[]];
 const seconds = (count: number) => ({ seconds: String(count), nanos: 0 });
 
-/** A topic, a subscription, and one message in it. */
+/** Creates a topic and a subscription with one message. Returns the subscription's name. */
 async function oneMessage(raw: RawPubsub, settings: object = {}): Promise<string> {
   const topic = await raw.createTopic('orders');
   const subscription = await raw.createSubscription('worker', topic, settings);

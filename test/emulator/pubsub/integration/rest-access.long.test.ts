@@ -17,7 +17,7 @@ const cloud = 'https://www.googleapis.com/auth/cloud-platform';
 const pubsub = 'https://www.googleapis.com/auth/pubsub';
 const storage = 'https://www.googleapis.com/auth/devstorage.full_control';
 
-/** What a publish is answered with this Authorization, and what the subscription then has. */
+/** Publishes with this Authorization header. Returns the response and the delivered messages. */
 async function published(authorization: string) {
   let outcome: object = {};
   await withRawPubsub(target, async (raw) => {

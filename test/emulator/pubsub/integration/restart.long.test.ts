@@ -38,8 +38,8 @@ async function start(folder = newFolder(), time = manualTime()): Promise<Run> {
 }
 
 /**
- * What a process finds that starts after the one before was killed at this moment: its folder,
- * without a goodbye.
+ * Simulates a restart after a kill: starts an emulator on a copy of the data folder, without a
+ * clean shutdown.
  */
 function restart({ folder, emulator }: Run): Promise<Run> {
   const copy = newFolder();

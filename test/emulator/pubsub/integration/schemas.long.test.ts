@@ -21,7 +21,7 @@ afterAll(embedded.stop);
 
 const noProtobuf = { differs: 'answers UNIMPLEMENTED to Protocol Buffers' };
 
-/** Texts are sent as JSON, bytes as binary. */
+/** Validates each message and expects `code`. Strings are sent as JSON, and bytes as binary. */
 async function expectMessages(
   raw: RawPubsub,
   schema: Definition,

@@ -10,7 +10,7 @@ afterAll(embedded.stop);
 const hourMs = 3_600_000;
 const fromNow = (ms: number) => new Date(Date.now() + ms);
 
-/** The next so many messages of a subscription, each acked, in the order of their texts. */
+/** Receives and acks the next `count` messages, and returns their texts, sorted. */
 async function ackNext(subscription: Subscription, count: number): Promise<string[]> {
   const received: Message[] = [];
   await new Promise<void>((resolve) =>
@@ -21,7 +21,7 @@ async function ackNext(subscription: Subscription, count: number): Promise<strin
   );
   subscription.removeAllListeners('message');
   await subscription.close();
-  // A stream that the server still knows would take what a seek brings back.
+  // A stream that is still open on the server would receive the messages that a seek restores.
   await expect.poll(() => embedded.openStreams()).not.toContain(subscription.name);
   return received.map(({ data }) => data.toString()).sort();
 }
@@ -38,7 +38,7 @@ async function withMessages(
 }
 
 for (const target of pubsubTargets(embedded)) {
-  /** What can be had of a subscription now, without the client. */
+  /** Pulls the currently available messages with a raw request, bypassing the client library. */
   const there = async (pubsub: PubSub, subscription: Subscription) => {
     const raw = rawPubsub(target, pubsub.projectId);
     const received = await raw.pull(subscription.name);

@@ -4,7 +4,7 @@ import { statement } from '../../../support/clients/targets.ts';
 import { type RawPubsub, textsOf } from '../../support/pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from '../../support/pubsub-targets.ts';
 
-/** Days pass here: on the embedded emulator alone. */
+/** These tests advance the clock by days, so they run only on the embedded emulator. */
 const { backlog, stop, target, time } = await embeddedPubsub(manualTime());
 afterAll(stop);
 

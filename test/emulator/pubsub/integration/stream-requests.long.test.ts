@@ -4,7 +4,10 @@ import { statement } from '../../../support/clients/targets.ts';
 import { textsOf, worker } from '../../support/pubsub-raw.ts';
 import { codeOf, embeddedPubsub, withRawPubsub } from '../../support/pubsub-targets.ts';
 
-/** Deadlines on manual time, and what no client sends: on the embedded emulator alone. */
+/**
+ * These tests need a manual clock, or send requests that no client library sends. They run only on
+ * the embedded emulator.
+ */
 const { stop, target, time } = await embeddedPubsub(manualTime());
 afterAll(stop);
 

@@ -155,7 +155,7 @@ for (const target of pubsubTargets(embedded)) {
         const subscription = await raw.createSubscription('worker', topic);
         const streams = [1, 2, 3].map(() => raw.stream(subscription));
         let published = 0;
-        // A stream may open late; it has its share from then on.
+        // A stream may open late, so the test publishes until every stream has received a message.
         while (streams.some(({ received }) => received.length === 0) && published < 20_000) {
           await raw.publish(
             topic,

@@ -18,7 +18,7 @@ const embedded = await embeddedPubsub();
 afterAll(embedded.stop);
 const { target: embeddedTarget } = embedded;
 
-/** What a client's mistake may be answered with: nothing that a client tries again. */
+/** The status codes that a bad request may get. Clients retry none of them. */
 const permanent = ['OK', 'INVALID_ARGUMENT', 'NOT_FOUND', 'UNIMPLEMENTED'];
 
 describe('Pub/Sub wiring: a whole emulator', () => {
@@ -74,7 +74,8 @@ describe('Pub/Sub wiring: a whole emulator', () => {
 });
 
 describe('Pub/Sub wiring: addresses', () => {
-  // By https:// the client means TLS from 6.5 on, in which no emulator speaks.
+  // `https://` is not tested: from version 6.5, the client then uses TLS, which no emulator
+  // supports.
   for (const prefix of ['', 'http://']) {
     test(`a client that is given ${prefix}HOST:PORT needs no credentials`, async () => {
       const pubsub = new PubSub({

@@ -14,7 +14,7 @@ export const proto = (body: string, syntax = 'proto3'): Definition => ({
 export const count = { name: 'count', type: 'long' };
 export const note = { name: 'note', type: ['null', 'string'], default: null };
 
-/** A schema with its first revision, and what tests do with it. */
+/** Creates a schema, and returns its first revision id and helpers for using the schema. */
 export async function orderSchema(raw: RawPubsub, schema = avro(count)) {
   const { name = '', revisionId: first } = await raw.call('CreateSchema', {
     parent: raw.project,

@@ -5,14 +5,14 @@ export type PushRequest = { readonly headers: IncomingHttpHeaders; readonly body
 export type PushEndpoint = {
   readonly url: string;
   readonly requests: readonly PushRequest[];
-  /** What was posted so far, as text of each message. */
+  /** The text of each message that has been pushed so far. */
   readonly texts: readonly string[];
-  /** Posts whose connection was given up without an answer. */
+  /** The number of pushes whose connection closed before a response was sent. */
   readonly aborted: () => number;
   close(): void;
 };
 
-/** Answers each push with the status; 0 gives no answer. */
+/** Starts a push endpoint that responds with `status`. With 0, it never responds. */
 export async function pushEndpoint(status: number): Promise<PushEndpoint> {
   const requests: PushRequest[] = [];
   let aborted = 0;

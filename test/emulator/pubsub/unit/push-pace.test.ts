@@ -4,7 +4,10 @@ import { lenientPace, type PushPace } from '../../../../src/emulator/pubsub/push
 
 const isPaused = (pace: PushPace) => pace.room(0) === 0;
 
-/** A pace after so many nacks in a row, each as soon as the pause allows, and when it was woken. */
+/**
+ * A push pacer after `nacks` consecutive nacks, each sent as soon as the previous pause ended.
+ * Records the times of its wake-ups.
+ */
 async function paced(nacks: number) {
   const time = manualTime(0);
   const wokenAtMs: number[] = [];

@@ -13,7 +13,7 @@ const queues = ['one', 'two', 'three'].map((id) => `${parent}/queues/${id}`);
 const task = (queue: number, id: number) => `${picked(queues, queue)}/tasks/${id % 8}`;
 const spansMs = [1, 100, 1_000, 60_000, 3_600_000, 8 * 86_400_000];
 const views = ['BASIC', 'FULL'];
-/** Nobody listens there: every attempt fails, and few are made. */
+/** Nothing listens at this URL, so every attempt fails. `retryConfig` keeps the attempts few. */
 const httpRequest = { url: `http://${await refusingAddress()}/`, body: Buffer.from('a') };
 const retryConfig = { maxAttempts: 3 };
 

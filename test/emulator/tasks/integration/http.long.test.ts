@@ -26,7 +26,10 @@ const createHttpTask = (
     appEngineHttpRequest: null,
     httpRequest: { url, ...httpRequest },
   });
-/** Tokens are signed on another thread, which an advance does not wait for on a busy machine. */
+/**
+ * Polls until the queue is empty. Tokens are signed on another thread, which `advance` may not wait
+ * for on a busy machine.
+ */
 const drained = (queue: string) => expect.poll(() => stack.emulator.pending(queue)).toEqual([]);
 const gaps = (path: string) => {
   const atMs = app.received(path).map((request) => request.atMs);

@@ -215,7 +215,7 @@ describe('Cloud Tasks, requests', () => {
     'a call with a deadline more than 30 s ahead is an invalid argument',
     async () => {
       const name = await createQueue('patient');
-      // With `Date` frozen, the time that a call spends on its way does not shorten its deadline.
+      // With `Date` frozen, a call's transit time does not shorten its deadline.
       vi.setSystemTime(Date.now());
       onTestFinished(() => void vi.useRealTimers());
       expect(await codeOf(client.getQueue({ name }, { timeout: 30_000 }))).toBe('OK');

@@ -28,7 +28,7 @@ const start = async (folder: string, startAtMs?: number): Promise<Stack> => {
   return stack;
 };
 /**
- * A second process on what the first has on disk at this moment, as if that had been killed now.
+ * Starts a second emulator on a copy of the first emulator's data, as if the first had been killed.
  */
 const killed = (awayMs = 0): Promise<Stack> => {
   const folder = join(root, `killed-${++folders}`);
@@ -156,7 +156,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     });
     await first.client.deleteTask({ name: `${queue}/tasks/deleted` });
     await first.time.advance(0);
-    // Its answer waits for everything that came before it.
+    // The response to this call waits until all earlier changes are saved.
     await first.client.getQueue({ name: queue });
     const second = await killed(hourMs - 1);
     const again = () =>
@@ -209,7 +209,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect(counts()).toEqual(['1']);
     await second.time.advance(1_000);
     expect(counts()).toEqual(['1', '0']);
-    // The ids that the service makes go on where they were.
+    // Generated task ids continue after the restart, and are not reused.
     expect((await second.createTask(queue, '/closed')).name).not.toBe(name);
   });
 

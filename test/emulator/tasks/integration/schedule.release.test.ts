@@ -215,7 +215,7 @@ describe('Cloud Tasks, schedule', () => {
     await Promise.all(Array.from({ length: 110 }, () => createTask(queue, '/burst')));
     await client.resumeQueue({ name: queue });
     const startMs = time.nowMs();
-    // An advance waits only so long for so many answers.
+    // Polls, because `advance` waits only a limited time for this many responses.
     const answered = (tasks: number) =>
       expect.poll(() => emulator.pending(queue).length).toBe(110 - tasks);
     await answered(100);

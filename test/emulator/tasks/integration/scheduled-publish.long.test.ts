@@ -10,8 +10,8 @@ const emulator = await startEmulator({ time: manualTime() });
 const { faults, tasks, time } = emulator;
 const target: Target = { name: 'embedded', address: emulator.pubsub.address };
 const client = tasksClient(tasks.address);
-// The key of OIDC tokens is made once; on a busy machine that takes longer than an advance waits
-// for a task.
+// Generates the OIDC signing key in advance. On a busy machine, that takes longer than `advance`
+// waits for a task.
 await emulator.identity.jwks();
 let raw: RawPubsub;
 afterAll(async () => {
@@ -32,8 +32,8 @@ beforeEach(async () => {
 });
 
 /**
- * A task that publishes "later" by itself, and the queue forgets it once that is answered with a
- * success.
+ * Creates a task that publishes the message "later" directly through Pub/Sub's REST API. The queue
+ * deletes the task after a successful response.
  */
 async function schedule(
   topic: string,
@@ -56,7 +56,7 @@ async function schedule(
   });
 }
 
-/** What is there to be pulled, by text, attributes and key. */
+/** Pulls the available messages, and returns the text, attributes and ordering key of each. */
 async function there(subscription: string) {
   const received = await raw.pull(subscription);
   return received.map((each) => [textOf(each), each.message.attributes, each.message.orderingKey]);

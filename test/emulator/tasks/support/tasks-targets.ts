@@ -5,7 +5,10 @@ import { manualTime } from '../../../../src/emulator/core/time.ts';
 import { listen } from '../../../../src/emulator/listen.ts';
 import { createTasksEmulator } from '../../../../src/emulator/tasks/service.ts';
 
-/** Cloud Tasks alone, on manual time and without an app, until the tests of the file are over. */
+/**
+ * Starts only the Cloud Tasks emulator, with a manual clock and no App Engine app. It stops after
+ * the file's tests.
+ */
 export async function embeddedTasks() {
   const time = manualTime();
   const emulator = createTasksEmulator({
