@@ -47,7 +47,7 @@ export const crashTest: CrashTest = async (args) => {
   const seed = Number(values.seed ?? defaultSeed);
   const kills = Number(values.kills);
   console.log(`seed ${seed}`);
-  const totals = await killed(command, kills, seededRandom(seed), console.log);
+  const totals = await runKills(command, kills, seededRandom(seed), console.log);
   const rows = [...totals].map(([promise, { confirmed, lost, repeated }]) => [
     promise,
     `${confirmed}`,
@@ -62,7 +62,7 @@ export const crashTest: CrashTest = async (args) => {
   for (const without of controls) {
     const control = { script: here('./emulator/unsafe-emulator.ts'), args: ['--without', without] };
     const { lost, repeated } = sum(
-      await killed(control, controlKills, seededRandom(seed), () => {}),
+      await runKills(control, controlKills, seededRandom(seed), () => {}),
     );
     if (lost + repeated > 0) caught.push(without);
     console.log(
@@ -84,7 +84,7 @@ export const crashTest: CrashTest = async (args) => {
 };
 
 /** Kills and restarts the program repeatedly. Returns each guarantee's totals over all kills. */
-async function killed(
+async function runKills(
   program: Program,
   kills: number,
   random: () => number,

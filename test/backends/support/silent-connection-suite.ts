@@ -52,7 +52,7 @@ export async function behindNetworks(
 }
 
 /** Short ping, timeout and reconnect intervals. The defaults take seconds. */
-const soon = { pingInterval: 100, socket: { socketTimeout: 300, reconnectStrategy: 20 } };
+const shortTimeouts = { pingInterval: 100, socket: { socketTimeout: 300, reconnectStrategy: 20 } };
 export const url = (service: Service) => `redis://127.0.0.1:${ways[service].port}`;
 async function ofRedis(
   client: RedisClient & {
@@ -107,17 +107,20 @@ export async function isAnsweredAgain(
 const clients = {
   'made with redisClientOptions': [
     'redis',
-    () => ofRedis(createClient(redisClientOptions({ url: url('redis'), ...soon }))),
+    () => ofRedis(createClient(redisClientOptions({ url: url('redis'), ...shortTimeouts }))),
   ],
   'made with redisClientOptions, a pool': [
     'redis',
-    () => ofRedis(createClientPool(redisClientOptions({ url: url('redis'), ...soon }))),
+    () => ofRedis(createClientPool(redisClientOptions({ url: url('redis'), ...shortTimeouts }))),
   ],
   'made with redisClientOptions, a cluster': [
     'cluster',
     () =>
       ofRedis(
-        createCluster({ rootNodes: [{ url: url('cluster') }], defaults: redisClientOptions(soon) }),
+        createCluster({
+          rootNodes: [{ url: url('cluster') }],
+          defaults: redisClientOptions(shortTimeouts),
+        }),
       ),
   ],
   'made with ioredisOptions': [

@@ -84,7 +84,7 @@ afterAll(async () => {
 });
 
 /** Runs `delay` in this process, which is faster. Returns the exit code and the output lines. */
-async function printed(args: readonly string[], more: Record<string, string> = {}) {
+async function runDelay(args: readonly string[], more: Record<string, string> = {}) {
   const lines: string[] = [];
   const code = await runCli(
     ['delay', ...args],
@@ -95,8 +95,8 @@ async function printed(args: readonly string[], more: Record<string, string> = {
 }
 
 /** Runs `delay --json`. Returns the exit code and the parsed output lines. */
-async function told(args: readonly string[], more: Record<string, string> = {}) {
-  const [code, ...lines] = await printed([...args, '--json'], more);
+async function runDelayJson(args: readonly string[], more: Record<string, string> = {}) {
+  const [code, ...lines] = await runDelay([...args, '--json'], more);
   return [code, ...lines.map((line) => JSON.parse(line).delay)] as const;
 }
 
@@ -119,7 +119,7 @@ async function schedule(id: string, queue: string, inMinutes = 10): Promise<numb
 }
 
 /** Waits for this number of messages, and returns all received bodies, including duplicates. */
-async function come(messages: number): Promise<string[]> {
+async function receivedBodies(messages: number): Promise<string[]> {
   await final.count(messages);
   // Advancing the clock does not wait for a slow release, which could otherwise still be running
   // when the test advances the clock again.
@@ -139,7 +139,7 @@ const ledger = (pending: number, fired: number, overdue: number) => ({
 describe('pubsub-toolkit delay', () => {
   test('status reports a paused queue and its overdue message, which arrives after resume', async () => {
     const dueAtMs = await schedule('paused', q);
-    expect(await told(['status'])).toMatchObject([
+    expect(await runDelayJson(['status'])).toMatchObject([
       0,
       { queues: [{ queue: q, state: 'running' }], ledger: ledger(1, 0, 0) },
     ]);
@@ -152,14 +152,14 @@ describe('pubsub-toolkit delay', () => {
       ),
       expect.stringMatching(onlyPlace),
     ]);
-    expect(await told(['repair'])).toMatchObject([
+    expect(await runDelayJson(['repair'])).toMatchObject([
       0,
       { checked: 1, rearmed: 0, overdue: 1, failed: 0 },
     ]);
     await tasks.resumeQueue({ name: q });
     await time.advance(0);
-    expect(await come(1)).toEqual(['paused']);
-    expect(await told(['get', 'paused'])).toMatchObject([
+    expect(await receivedBodies(1)).toEqual(['paused']);
+    expect(await runDelayJson(['get', 'paused'])).toMatchObject([
       0,
       { id: 'paused', state: 'fired', dueAtMs, messageId: expect.any(String) },
     ]);
@@ -169,87 +169,93 @@ describe('pubsub-toolkit delay', () => {
     const dueAtMs = await schedule('purged', q);
     await tasks.purgeQueue({ name: q });
     await time.advance(minute);
-    expect(await told(['status'])).toMatchObject([
+    expect(await runDelayJson(['status'])).toMatchObject([
       1,
       { ledger: ledger(1, 1, 0), tasks: { lookedFor: 1, missing: 1 } },
     ]);
-    expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 1, failed: 0 }]);
+    expect(await runDelayJson(['repair'])).toMatchObject([
+      0,
+      { checked: 1, rearmed: 1, failed: 0 },
+    ]);
     await time.advance(minute);
-    expect(await told(['repair'])).toMatchObject([0, { checked: 1, rearmed: 0, failed: 0 }]);
+    expect(await runDelayJson(['repair'])).toMatchObject([
+      0,
+      { checked: 1, rearmed: 0, failed: 0 },
+    ]);
     await time.advance(dueAtMs - time.nowMs() - 1);
-    expect(await come(1)).toEqual(['paused']);
+    expect(await receivedBodies(1)).toEqual(['paused']);
     await time.advance(1);
-    expect(await come(2)).toEqual(['paused', 'purged']);
+    expect(await receivedBodies(2)).toEqual(['paused', 'purged']);
   });
 
   test('status reports a deleted queue, and repair moves its messages to another queue', async () => {
     const dueAtMs = await schedule('gone', q);
     await tasks.deleteQueue({ name: q });
-    expect(await told(['status'])).toMatchObject([
+    expect(await runDelayJson(['status'])).toMatchObject([
       1,
       { queues: [{ queue: q, state: 'missing' }], ledger: ledger(1, 2, 0) },
     ]);
     await time.advance(minute);
-    expect(await printed(['repair'])).toEqual([
+    expect(await runDelay(['repair'])).toEqual([
       1,
       expect.stringMatching(/^queue .*\/q: missing$/),
       'checked 1: 0 tasks recreated, 0 overdue with a task, 1 not repaired',
       expect.stringMatching(/^"gone": not repaired: Cloud Tasks: /),
     ]);
-    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([
+    expect(await runDelayJson(['repair'], { TASK_QUEUES: r })).toMatchObject([
       1,
       { rearmed: 0, tooNew: 1, failed: 0 },
     ]);
     await time.advance(minute);
-    expect(await told(['repair'], { TASK_QUEUES: r })).toMatchObject([
+    expect(await runDelayJson(['repair'], { TASK_QUEUES: r })).toMatchObject([
       0,
       { queues: [{ state: 'running' }], rearmed: 1, failed: 0 },
     ]);
     await time.advance(dueAtMs - time.nowMs());
-    expect(await come(3)).toEqual(['paused', 'purged', 'gone']);
+    expect(await receivedBodies(3)).toEqual(['paused', 'purged', 'gone']);
     await time.advance(20 * minute);
-    expect(await come(3)).toEqual(['paused', 'purged', 'gone']);
+    expect(await receivedBodies(3)).toEqual(['paused', 'purged', 'gone']);
   });
 
   test('lists, reschedules and cancels pending messages, and refuses finished messages', async () => {
     env.TASK_QUEUES = r;
     const dueAtMs = await schedule('order-17', r, 30);
     await schedule('order/18', r, 31);
-    expect(await told(['list'])).toMatchObject([
+    expect(await runDelayJson(['list'])).toMatchObject([
       0,
       { id: 'order-17', state: 'pending', dueAtMs },
       { id: 'order/18', generation: 1 },
     ]);
     const at = new Date(dueAtMs - 20 * minute).toISOString();
     const rescheduled = { outcome: 'rescheduled', dueAtMs: dueAtMs - 20 * minute, generation: 2 };
-    expect(await told(['reschedule', 'order-17', '--at', at])).toEqual([0, rescheduled]);
-    expect(await told(['cancel', 'order/18'])).toEqual([
+    expect(await runDelayJson(['reschedule', 'order-17', '--at', at])).toEqual([0, rescheduled]);
+    expect(await runDelayJson(['cancel', 'order/18'])).toEqual([
       0,
       { outcome: 'cancelled', wasKnown: true },
     ]);
-    expect(await told(['cancel', 'nobody'])).toEqual([
+    expect(await runDelayJson(['cancel', 'nobody'])).toEqual([
       0,
       { outcome: 'cancelled', wasKnown: false },
     ]);
-    expect(await printed(['list'])).toEqual([
+    expect(await runDelay(['list'])).toEqual([
       0,
       `"order-17": pending, due ${at}, generation 2, to final, key "order-17"`,
     ]);
     await time.advance(10 * minute);
     const all = ['paused', 'purged', 'gone', 'order-17'];
-    expect(await come(4)).toEqual(all);
+    expect(await receivedBodies(4)).toEqual(all);
     await time.advance(21 * minute);
-    expect(await come(4)).toEqual(all);
-    expect(await printed(['cancel', 'order-17'])).toEqual([
+    expect(await receivedBodies(4)).toEqual(all);
+    expect(await runDelay(['cancel', 'order-17'])).toEqual([
       1,
       'refused: "order-17" is already published, or is being published; it will not recur',
     ]);
-    expect(await told(['reschedule', 'order/18', '--at', at])).toEqual([
+    expect(await runDelayJson(['reschedule', 'order/18', '--at', at])).toEqual([
       1,
       { outcome: 'cancelled' },
     ]);
-    expect(await told(['get', 'order-19'])).toEqual([1, { outcome: 'unknown' }]);
-    expect(await told(['list', '--state', 'releasing'])).toEqual([0]);
+    expect(await runDelayJson(['get', 'order-19'])).toEqual([1, { outcome: 'unknown' }]);
+    expect(await runDelayJson(['list', '--state', 'releasing'])).toEqual([0]);
   });
 
   test('doctor suggests repair for an overdue message without a task, and repair delivers it', async () => {
@@ -265,13 +271,13 @@ describe('pubsub-toolkit delay', () => {
       );
     };
     expect(await overdue()).toEqual(['npx pubsub-toolkit delay repair']);
-    expect(await printed(['repair'])).toEqual([
+    expect(await runDelay(['repair'])).toEqual([
       0,
       expect.stringMatching(/\/r: running$/),
       expect.stringContaining('1 tasks recreated'),
     ]);
     await time.advance(0);
-    expect((await come(5)).at(-1)).toBe('lost');
+    expect((await receivedBodies(5)).at(-1)).toBe('lost');
     expect(await overdue()).toEqual([]);
   });
 
@@ -279,7 +285,7 @@ describe('pubsub-toolkit delay', () => {
     appEngine.kill('SIGTERM');
     expect(await once(appEngine, 'exit')).toEqual([0, null]);
     const sixHoursMs = 21_600_000;
-    expect(await told(['status'])).toMatchObject([
+    expect(await runDelayJson(['status'])).toMatchObject([
       0,
       {
         ledger: { pending: 0, releasing: 0, fired: 5, cancelled: 2, overdue: 0 },

@@ -65,7 +65,7 @@ afterAll(async () => {
 });
 
 /** Runs the built CLI directly, because `npx pubsub-toolkit` takes a second to find it. */
-const built = 'node dist/src/cli/main.js';
+const builtCli = 'node dist/src/cli/main.js';
 
 /**
  * Runs a shell command with the test's environment, and returns its exit code and output. Without
@@ -103,7 +103,7 @@ async function doctor(
  * Expects `doctor` to report these findings, runs each suggested command verbatim, and then expects
  * no findings.
  */
-async function withWorkarounds(
+async function expectCommandsFixFindings(
   things: readonly string[],
   more: Record<string, string>,
   ...args: string[]
@@ -111,7 +111,7 @@ async function withWorkarounds(
   const before = await doctor(more, ...args);
   expect([before.code, before.findings.map(({ what }) => what)]).toEqual([1, things]);
   for (const { command } of before.findings) {
-    const line = command.replace('npx pubsub-toolkit', built);
+    const line = command.replace('npx pubsub-toolkit', builtCli);
     expect([line, await shell(line, more)]).toMatchObject([line, { code: 0 }]);
   }
   expect(await doctor(more, ...args)).toMatchObject({ code: 0, findings: [] });
@@ -148,16 +148,16 @@ test('doctor reads the expiration policy of subscriptions and the attempt limit 
 
 test('the suggested commands create missing topics and subscriptions', async () => {
   const more = { DEAD_LETTER_TOPIC: 'letters', SINK: 'topic:out', SUBSCRIPTION: 'orders' };
-  await withWorkarounds(
+  await expectCommandsFixFindings(
     ['topic letters', 'topic orders', 'topic out', 'subscription orders'],
     more,
   );
 });
 
 test('the suggested commands create a missing queue and resume a paused queue', async () => {
-  await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
+  await expectCommandsFixFindings([`queue ${queue}`], { TASK_QUEUES: queue });
   await tasks.pauseQueue({ name: queue });
-  await withWorkarounds([`queue ${queue}`], { TASK_QUEUES: queue });
+  await expectCommandsFixFindings([`queue ${queue}`], { TASK_QUEUES: queue });
 });
 
 // On Postgres a migration creates every index.
@@ -166,11 +166,11 @@ if (onFirestore)
     const folder = mkdtempSync(join(tmpdir(), 'ptk-doctor-'));
     writeFileSync(join(folder, 'indexes.json'), '{"indexes":[],"fieldOverrides":[]}');
     const ports = '--pubsub-port 0 --firestore-port 0 --tasks-port 0';
-    const strict = await emulatorBy(
-      `${built} emulator ${ports} --firestore-indexes ${folder}/indexes.json`,
+    const strict = await startEmulatorWith(
+      `${builtCli} emulator ${ports} --firestore-indexes ${folder}/indexes.json`,
     );
     const more = { ...strict.env, LOG_LEVEL: 'loud' };
-    const { code, stdout } = await shell(`${built} doctor --json`, more);
+    const { code, stdout } = await shell(`${builtCli} doctor --json`, more);
     const { findings }: Diagnosis = JSON.parse(stdout).doctor;
     expect([code, findings.map(({ what }) => what)]).toEqual([
       1,
@@ -181,16 +181,16 @@ if (onFirestore)
         ),
       ],
     ]);
-    await shell(String(findings[1]?.command).replace('npx pubsub-toolkit', built), more);
-    const after = await shell(`${findings[0]?.command}; ${built} doctor --json`, more);
+    await shell(String(findings[1]?.command).replace('npx pubsub-toolkit', builtCli), more);
+    const after = await shell(`${findings[0]?.command}; ${builtCli} doctor --json`, more);
     expect(JSON.parse(after.stdout).doctor.findings).toEqual([]);
     rmSync(folder, { recursive: true });
   });
 
 test('doctor prints a finding with its command, and exits with 2 without a project', async () => {
   const [missing, homeless] = await Promise.all([
-    shell(`${built} doctor`, { FINAL_TOPIC: 'nowhere' }),
-    shell(`${built} doctor --json`, { GOOGLE_CLOUD_PROJECT: '' }),
+    shell(`${builtCli} doctor`, { FINAL_TOPIC: 'nowhere' }),
+    shell(`${builtCli} doctor --json`, { GOOGLE_CLOUD_PROJECT: '' }),
   ]);
   expect([missing.code, missing.stdout.split('\n').slice(0, 3)]).toEqual([
     1,
@@ -221,7 +221,7 @@ test('the suggested commands update or recreate a subscription that is unfit for
   await steps.createSubscription('ordered', { retryPolicy, enableMessageOrdering: true });
   const more = { FIFO_EARLY: 'nack', DEDUP_TTL_SECONDS: '8640000' };
   const both = ['--subscription', 'steps', '--subscription', 'ordered'];
-  await withWorkarounds(['subscription steps', 'subscription ordered'], more, ...both);
+  await expectCommandsFixFindings(['subscription steps', 'subscription ordered'], more, ...both);
 });
 
 test('the suggested commands unblock streams that need a relay, sweep, resume, reset or skip', async () => {
@@ -285,7 +285,10 @@ test('the suggested commands unblock streams that need a relay, sweep, resume, r
   });
   await park('gap', 2, system.clock.nowMs());
 
-  await withWorkarounds([`stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap', 'relay'], {});
+  await expectCommandsFixFindings(
+    [`stream 'it'\\''s'`, 'stream remade', 'sweep', 'stream gap', 'relay'],
+    {},
+  );
   await fifo.sweep('forgotten');
   expect(handled).toEqual(['remade', 'forgotten']);
 });
@@ -298,7 +301,7 @@ if (onFirestore)
       PUBSUB_EMULATOR_HOST: await refusingAddress(),
       FIRESTORE_EMULATOR_HOST: `127.0.0.1:${await listening(busy)}`,
     };
-    const { code, stdout } = await shell(`${built} doctor --json`, {
+    const { code, stdout } = await shell(`${builtCli} doctor --json`, {
       ...addresses,
       PROBE_TIMEOUT_MS: '300',
     });
@@ -341,7 +344,7 @@ if (onFirestore)
  * Starts an emulator with a shell command, until the test ends. Returns the environment variables
  * that the emulator prints.
  */
-async function emulatorBy(line: string): Promise<{ readonly env: Record<string, string> }> {
+async function startEmulatorWith(line: string): Promise<{ readonly env: Record<string, string> }> {
   const child = spawn('bash', ['-c', line], {
     cwd: root,
     env,

@@ -43,7 +43,7 @@ const environment = {
 };
 
 /** Runs `fifo` in this process, which is faster. Returns the exit code and the output. */
-async function toldWith(
+async function runFifoWith(
   variables: object,
   args: readonly string[],
 ): Promise<readonly [number, string]> {
@@ -55,7 +55,7 @@ async function toldWith(
   );
 }
 
-const told = (...args: string[]) => toldWith({}, args);
+const told = (...args: string[]) => runFifoWith({}, args);
 
 test('after skip removes a stream’s poison message, the next sweep runs the parked messages', async () => {
   await pubsub.createTopic('dead');
@@ -181,7 +181,7 @@ describe('without a consumer', () => {
       deadLetters: keptDeadLetters(),
       options: { maxAttempts },
     })(() => Promise.reject(new Error('down')));
-  const unnamed = (...args: string[]) => toldWith({ CONSUMER: '' }, args);
+  const unnamed = (...args: string[]) => runFifoWith({ CONSUMER: '' }, args);
 
   test('blocked lists all consumers, one safe line for each stream, and another verb names the candidates', async () => {
     for (const consumer of ['one', 'two']) await failing(consumer, 1)(numbered(text, 1), context());
@@ -228,7 +228,7 @@ describe('without a consumer', () => {
       3_600_000,
     );
     const printed = async (...args: string[]) =>
-      (await toldWith({ CONSUMER: 'detailed' }, args))[1];
+      (await runFifoWith({ CONSUMER: 'detailed' }, args))[1];
     for (const json of [[], ['--json']]) {
       for (const words of [['blocked'], ['status', 'cards']]) {
         const text = await printed(...words, ...json);

@@ -47,7 +47,7 @@ afterAll(async () => {
 });
 
 /** Numbers the messages in the outbox without publishing them, which leaves them to a relay. */
-async function leave(stream: string, topic: string, ...names: string[]): Promise<void> {
+async function leaveToRelay(stream: string, topic: string, ...names: string[]): Promise<void> {
   const { streams } = opened.store;
   const publisher = { publish: () => Promise.reject(new Error('unused')) };
   const { publish } = createSequencer({
@@ -94,12 +94,12 @@ const exitOf = async (child: ChildProcess): Promise<unknown> => (await once(chil
 
 describe('pubsub-toolkit relay', () => {
   test('publishes existing and new entries, and on SIGTERM releases its leases and exits with 0', async () => {
-    await leave('s1', 'orders', 'a', 'b');
+    await leaveToRelay('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
     await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);
     // Waits for the first pass to end, because a running pass would also publish the next message.
     await vi.waitFor(() => expect(lines).toHaveLength(2), hangMs);
-    await leave('s1', 'orders', 'c');
+    await leaveToRelay('s1', 'orders', 'c');
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
     await vi.waitFor(() => expect(lines).toHaveLength(3), hangMs);
     expect(lines).toContain('{"relay":"running"}');
@@ -117,14 +117,14 @@ describe('pubsub-toolkit relay', () => {
   });
 
   test('--once makes one pass, and fails where something could not be published', async () => {
-    await leave('s2', 'orders', 'd');
+    await leaveToRelay('s2', 'orders', 'd');
     const good = start(['--once']);
     expect([await exitOf(good.child), good.errors]).toEqual([
       0,
       [expect.stringMatching(onlyPlace)],
     ]);
     expect(good.lines).toEqual(['published 1, failed 0, dead 0, of 1 streams']);
-    await leave('s3', 'no-such-topic', 'e');
+    await leaveToRelay('s3', 'no-such-topic', 'e');
     const bad = start(['--once', '--json']);
     expect(await exitOf(bad.child)).toBe(1);
     expect(bad.lines.map((line) => JSON.parse(line).relay)).toEqual([

@@ -6,7 +6,7 @@ import { connections, createSubscription, recorder } from '../../support/setups/
 const { connected, connectedAnew, withQueue } = connections();
 
 /** A connection that creates no missing resources, as on Google Cloud. */
-const strictly = () => connectedAnew({ create: false });
+const connectWithoutCreating = () => connectedAnew({ create: false });
 
 describe('missing resources with create: false', () => {
   test.each([
@@ -16,7 +16,7 @@ describe('missing resources with create: false', () => {
   ])(
     'publishing %s to a missing topic fails with the gcloud command, and leaves no gap',
     async (_, how) => {
-      const ptk = await strictly();
+      const ptk = await connectWithoutCreating();
       const failing = ptk.publish('orders', { key: 'k', text: 'a', ...how });
       await expect(failing).rejects.toMatchObject({ code: 'NOT_FOUND' });
       await expect(failing).rejects.toThrow(
@@ -30,7 +30,7 @@ describe('missing resources with create: false', () => {
   );
 
   test('publishing to a missing topic fails the transaction with NOT_FOUND', async () => {
-    const ptk = await strictly();
+    const ptk = await connectWithoutCreating();
     const failing = userData(ptk).transaction((transaction) =>
       ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }),
     );
@@ -38,7 +38,7 @@ describe('missing resources with create: false', () => {
   });
 
   test('the error for a missing subscription includes the gcloud command', async () => {
-    const ptk = await strictly();
+    const ptk = await connectWithoutCreating();
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'orders' })).rejects.toThrow(
       `subscription billing does not exist. \`gcloud pubsub subscriptions create billing --topic=orders --min-retry-delay=1s --max-retry-delay=600s --expiration-period=never --project=${ptk.projectId}\` creates it`,
     );

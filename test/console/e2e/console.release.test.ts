@@ -15,7 +15,7 @@ const { connectedAnew, emulator } = connections();
 const consoleOf = (ptk: Toolkit) => startConsole({ emulator: emulator(), project: ptk.projectId });
 
 /** Reloads the page until the check passes. */
-const shows = (page: Page, check: () => Promise<void>) =>
+const reloadUntil = (page: Page, check: () => Promise<void>) =>
   vi.waitFor(async () => {
     await page.reload();
     await check();
@@ -52,7 +52,7 @@ test('after an outage, the overview has one card for each group, and its button 
   const page = await open(url);
   expect(await textOf(page)).not.toContain('beyond the read limit');
   await start('crm', 5, 8, 8);
-  await shows(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n16\n5'));
+  await reloadUntil(page, async () => expect(await textOf(page, '.group .size')).toBe('9\n16\n5'));
   expect(await page.content()).not.toContain(secret);
 
   isDown = false;
@@ -106,7 +106,7 @@ describe('a blocked stream', () => {
 
     const { url, lines } = await consoleOf(ptk);
     const page = await open(url);
-    await shows(page, async () => {
+    await reloadUntil(page, async () => {
       expect(await textOf(page)).toContain('Blocked streams: 1');
     });
     expect(await page.locator('#attempts-exhausted tbody tr').allInnerTexts()).toEqual([
@@ -166,7 +166,7 @@ describe('a blocked stream', () => {
 
     const { url, lines } = await consoleOf(ptk);
     const page = await open(`${url}stream?stream=order-17`);
-    await shows(page, async () => {
+    await reloadUntil(page, async () => {
       expect(await page.locator('.squares .parked').count()).toBe(5);
     });
     expect(await page.locator('.squares .missing').allInnerTexts()).toEqual([
@@ -236,7 +236,9 @@ test('user content is shown literally on every page, and never runs as script', 
   const { url } = await consoleOf(ptk);
   const page = await open(`${url}streams`);
   await page.getByRole('link', { name: nasty }).click();
-  await shows(page, async () => expect(await page.locator('.squares .parked').count()).toBe(1));
+  await reloadUntil(page, async () =>
+    expect(await page.locator('.squares .parked').count()).toBe(1),
+  );
   expect(await page.locator('h1').textContent()).toBe(nasty);
   await page.getByText('1 parked', { exact: true }).click();
   await page.getByRole('button', { name: 'Show body' }).click();

@@ -42,7 +42,7 @@ test('the timeline shows delayed messages, and each click advances to the next d
 });
 
 /** Serves a third-party page with these forms, each with its own submit button. */
-async function strangerWith(
+async function serveThirdPartyPage(
   forms: readonly {
     readonly to: string;
     readonly type: string;
@@ -101,7 +101,7 @@ describe('a page of another origin', () => {
       ),
     ];
     const before = [firestore.documentCount(), tasks.pending().length];
-    const stranger = await strangerWith(forms);
+    const stranger = await serveThirdPartyPage(forms);
     const page = await open(stranger.url);
     const answers: (readonly [string, number | undefined])[] = [];
     for (const [index, { to }] of forms.entries()) {

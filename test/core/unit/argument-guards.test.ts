@@ -21,7 +21,7 @@ const store = memoryRecordStore(system.clock);
 const invalid = (message: RegExp) =>
   expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) });
 /** Calls a function without type checks, as plain JavaScript would. Returns its result or error. */
-const called = (make: unknown, ...args: readonly unknown[]) => {
+const callUntyped = (make: unknown, ...args: readonly unknown[]) => {
   try {
     return (make as (...given: readonly unknown[]) => unknown)(...args);
   } catch (error) {
@@ -69,34 +69,34 @@ describe('factories validate their arguments at run time', () => {
       /given no subscription/,
     ],
   ])('%s', (_, make, given, message) => {
-    expect(called(make, given)).toEqual(invalid(message));
+    expect(callUntyped(make, given)).toEqual(invalid(message));
   });
 
   test.each<[string, () => unknown, RegExp]>([
     [
       'deadLetterTopic with a client',
-      () => called(deadLetterTopic, { topic() {} }, 'dead'),
+      () => callUntyped(deadLetterTopic, { topic() {} }, 'dead'),
       /without publish as publisher; .*pubsubPublisher/,
     ],
     [
       'deadLetterTopic without a topic',
-      () => called(deadLetterTopic, { publish() {} }),
+      () => callUntyped(deadLetterTopic, { publish() {} }),
       /given no topic/,
     ],
-    ['rejectedDeadLetters without a log', () => called(rejectedDeadLetters), /given no log/],
+    ['rejectedDeadLetters without a log', () => callUntyped(rejectedDeadLetters), /given no log/],
     [
       'pubsubPublisher with a topic',
-      () => called(pubsubPublisher, { publishMessage() {} }),
+      () => callUntyped(pubsubPublisher, { publishMessage() {} }),
       /it needs a PubSub client/,
     ],
     [
       'a store with an app of firebase-admin',
-      () => called(firestoreRecordStore, { name: 'app' }, system.clock, 'c'),
+      () => callUntyped(firestoreRecordStore, { name: 'app' }, system.clock, 'c'),
       /it needs a Firestore client/,
     ],
     [
       'twoTierRecordStore without a `truth` store',
-      () => called(twoTierRecordStore, { ...parts, fast: { get() {}, keep() {} } }),
+      () => callUntyped(twoTierRecordStore, { ...parts, fast: { get() {}, keep() {} } }),
       /given no truth/,
     ],
   ])('%s', (_, making, message) => {
@@ -105,13 +105,13 @@ describe('factories validate their arguments at run time', () => {
 
   test('dedup around a fifo layer is rejected', () => {
     const fifo = Object.assign(async () => {}, { sweep: async () => ({}) });
-    expect(called(createDedup({ ...parts, store } as never), fifo)).toEqual(
+    expect(callUntyped(createDedup({ ...parts, store } as never), fifo)).toEqual(
       invalid(/fifo\(dedup\(handle\)\)/),
     );
   });
 
   test.each([undefined, null, {}, Promise.resolve()])('%o is rejected as a handler', (handle) => {
-    expect(called(createDedup({ ...parts, store } as never), handle)).toEqual(
+    expect(callUntyped(createDedup({ ...parts, store } as never), handle)).toEqual(
       invalid(/takes a handler function/),
     );
   });
@@ -131,7 +131,7 @@ test.each([
   [undefined, true],
 ])('Pub/Sub client version %s is accepted: %s', (libVersion, isTaken) => {
   const subscription = { pubsub: { options: { libVersion } } } as unknown as Subscription;
-  expect(called(checkClient, subscription)).toEqual(
+  expect(callUntyped(checkClient, subscription)).toEqual(
     isTaken ? undefined : invalid(new RegExp(`${libVersion}.*needs 5.3.1 or later`)),
   );
 });
@@ -146,5 +146,5 @@ test('startPull rejects an unsupported Pub/Sub client version', () => {
     system,
     log: silentLog,
   };
-  expect(called(startPull, given)).toEqual(invalid(/@google-cloud\/pubsub 5\.2\.0/));
+  expect(callUntyped(startPull, given)).toEqual(invalid(/@google-cloud\/pubsub 5\.2\.0/));
 });

@@ -191,7 +191,7 @@ describe('lease', () => {
   });
 
   /** A store whose first put stays pending until the test calls `late.land`. */
-  const landingLate = () => {
+  const storeWithLatePut = () => {
     const late = { land: async () => {} };
     const storeOf = (records: RecordStore<Held>): RecordStore<Held> => ({
       get: records.get,
@@ -208,7 +208,7 @@ describe('lease', () => {
   };
 
   test('writes the final record even if a timed-out renewal is applied just before', async () => {
-    const { late, storeOf } = landingLate();
+    const { late, storeOf } = storeWithLatePut();
     const { system, records, lease } = await hold([], 0, storeOf);
     await system.time.advance(1_600);
     await late.land();
@@ -218,7 +218,7 @@ describe('lease', () => {
   });
 
   test('gives the holder’s write a higher revision than a timed-out renewal', async () => {
-    const { late, storeOf } = landingLate();
+    const { late, storeOf } = storeWithLatePut();
     const { system, records, lease } = await hold([], 0, storeOf);
     await system.time.advance(1_600);
     await late.land();

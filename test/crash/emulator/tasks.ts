@@ -19,7 +19,7 @@ const hourSeconds = 3_600;
 const lanes = 4;
 const deletedShare = 0.3;
 /** After each kill, the test tries to reuse the names of this many deleted tasks. */
-const namesAsked = 10;
+const reusedNameCount = 10;
 const alreadyExists = 6;
 
 /**
@@ -145,7 +145,7 @@ export async function tasksPart(random: () => number): Promise<Part> {
       const listed = await list(client, dueLater);
       const missing = [...undispatched, ...[...later].filter((name) => !listed.has(name))];
       const back = [...deleted].filter((name) => listed.has(name));
-      const asked = [...deleted].slice(-namesAsked).filter((name) => !back.includes(name));
+      const asked = [...deleted].slice(-reusedNameCount).filter((name) => !back.includes(name));
       const free: string[] = [];
       for (const name of asked) if (!(await isTaken(client, name))) free.push(name);
       client.close();

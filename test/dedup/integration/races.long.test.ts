@@ -19,7 +19,7 @@ import { patientSystem as system } from '../../support/time/patient-system.ts';
 const messages = searchSize({ usual: 6, search: 200 });
 const copies = 50;
 /** The number of messages whose copies race concurrently. */
-const atOnce = 5;
+const concurrentMessages = 5;
 
 const databases = await firestoreDatabases();
 const connect = () => createClient({ url: inject('redisUrl') }).connect();
@@ -114,7 +114,7 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
           kinds[`${kind} ${reason}`] = (kinds[`${kind} ${reason}`] ?? 0) + 1;
       }
     };
-    await Promise.all(Array.from({ length: atOnce }, racer));
+    await Promise.all(Array.from({ length: concurrentMessages }, racer));
 
     expect([...races.values()].filter(({ runs }) => runs !== 1)).toEqual([]);
     expect([...races.values()].filter(({ ackedEarly }) => ackedEarly > 0)).toEqual([]);

@@ -24,7 +24,7 @@ function setUp(parts: Partial<DedupParts> = {}) {
 
 const secret = testMessage({ data: '{"id": "secret"}' });
 /** A key function that returns any value, as untyped JavaScript may. */
-const returning = (key: unknown) => (() => key) as KeyOf;
+const untypedKeyOf = (key: unknown) => (() => key) as KeyOf;
 
 describe('a key function', () => {
   test('that throws nacks the message, without a claim or a logged payload', async () => {
@@ -53,7 +53,7 @@ describe('a key function', () => {
     [Promise.resolve('k'), /is not a string/],
     ['a\ud83d', /lone surrogate/],
   ])('that returns %j dead-letters the message without a claim', async (key, detail) => {
-    const { deliver, claimed, logged } = setUp({ keyOf: returning(key) });
+    const { deliver, claimed, logged } = setUp({ keyOf: untypedKeyOf(key) });
     const handler = counting();
     expect(await deliver(handler, secret)).toEqual(
       deadLetter('malformed', expect.stringMatching(detail)),
@@ -193,7 +193,9 @@ describe('a fingerprint function', () => {
   test.each([undefined, 7, null])(
     'that returns %j dead-letters the message without a claim',
     async (fingerprint) => {
-      const { deliver, claimed } = setUp({ fingerprintOf: returning(fingerprint) as () => string });
+      const { deliver, claimed } = setUp({
+        fingerprintOf: untypedKeyOf(fingerprint) as () => string,
+      });
       expect(await deliver(counting(), secret)).toEqual(
         deadLetter('malformed', 'the fingerprint made by fingerprintOf is not a string'),
       );

@@ -9,13 +9,13 @@ import { context, counting, dedupWorkers } from '../../support/setups/memory-ded
 const keyOf = (data: string | Uint8Array, ...paths: string[]) =>
   payloadKey(...paths)(testMessage({ data }));
 /** The key that is derived without a JSON path: the digest of the canonical payload. */
-const whole = (canonical: string) => `sha256:${hash(canonical)}`;
+const wholePayloadKey = (canonical: string) => `sha256:${hash(canonical)}`;
 const error = (code: string, message: string) => expect.objectContaining({ code, message });
 
 describe('payloadKey', () => {
   test('without a path is the digest of the payload in canonical form', () => {
     expect(keyOf(' {"b": [1.0, {"z": null, "é": "\\u00e9"}],\n"a": 1e2} ')).toBe(
-      whole('{"a":100,"b":[1,{"z":null,"é":"é"}]}'),
+      wholePayloadKey('{"a":100,"b":[1,{"z":null,"é":"é"}]}'),
     );
   });
 
@@ -72,13 +72,13 @@ describe('payloadKey', () => {
   });
 
   test('treats __proto__ and toString as data, and ignores inherited properties', () => {
-    expect(keyOf('{"__proto__": {"a": 1}}')).toBe(whole('{"__proto__":{"a":1}}'));
+    expect(keyOf('{"__proto__": {"a": 1}}')).toBe(wholePayloadKey('{"__proto__":{"a":1}}'));
     expect(keyOf('{"__proto__": 9007199254740993}')).not.toBe(
       keyOf('{"__proto__": 9007199254740992}'),
     );
     expect(keyOf('{"__proto__": 5}', '$.__proto__')).toBe('[5]');
     expect(keyOf('{"toString": 1e5, "toJSON": "x"}')).toBe(
-      whole('{"toJSON":"x","toString":100000}'),
+      wholePayloadKey('{"toJSON":"x","toString":100000}'),
     );
     for (const path of ['$.__proto__', '$.constructor', '$.id.length'])
       expect(() => keyOf('{"id": "x"}', path)).toThrow(
@@ -87,8 +87,8 @@ describe('payloadKey', () => {
   });
 
   test('takes the last of members that share a name', () => {
-    expect(keyOf('{"a": 1, "a": 2}')).toBe(whole('{"a":2}'));
-    expect(keyOf('{"a": 9007199254740993, "a": 2}')).toBe(whole('{"a":2}'));
+    expect(keyOf('{"a": 1, "a": 2}')).toBe(wholePayloadKey('{"a":2}'));
+    expect(keyOf('{"a": 9007199254740993, "a": 2}')).toBe(wholePayloadKey('{"a":2}'));
   });
 
   test('treats null as a missing key', () => {
@@ -225,8 +225,8 @@ describe('payloadKey of a payload that cannot be read', () => {
   });
 
   test('500 nesting levels are accepted', () => {
-    expect(keyOf(nested(500))).toBe(whole(nested(500)));
-    expect(keyOf(nested(500, '1e2'))).toBe(whole(nested(500, '100')));
+    expect(keyOf(nested(500))).toBe(wholePayloadKey(nested(500)));
+    expect(keyOf(nested(500, '1e2'))).toBe(wholePayloadKey(nested(500, '100')));
   });
 });
 

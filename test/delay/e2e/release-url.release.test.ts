@@ -82,14 +82,14 @@ const claims = () => ({ audience: url, email: account });
 const encoded = (part: object) => Buffer.from(JSON.stringify(part)).toString('base64url');
 
 /** A token whose claims were changed after it was signed. */
-async function changed(more: object): Promise<string> {
+async function tamperedToken(more: object): Promise<string> {
   const [header, payload = '', signature] = (await emulator.identity.token(claims())).split('.');
   const claimed = JSON.parse(Buffer.from(payload, 'base64url').toString());
   return [header, encoded({ ...claimed, ...more }), signature].join('.');
 }
 
 /** A token that was issued `agoMs` ago. */
-async function old(agoMs: number): Promise<string> {
+async function tokenIssuedAgo(agoMs: number): Promise<string> {
   behindMs = agoMs;
   return emulator.identity.token(claims()).finally(() => {
     behindMs = 0;
@@ -97,7 +97,7 @@ async function old(agoMs: number): Promise<string> {
 }
 
 /** An unsigned token, with the algorithm `none`. */
-async function unsigned(): Promise<string> {
+async function unsignedToken(): Promise<string> {
   const [, payload] = (await emulator.identity.token(claims())).split('.');
   return `${encoded({ alg: 'none', typ: 'JWT' })}.${payload}.`;
 }
@@ -142,15 +142,15 @@ describe('a release that tasks call by its URL', () => {
       'token',
       /No pem found/,
     ],
-    ['a token that was changed', () => changed({ sub: '1' }), 'token', /signature/],
+    ['a token that was changed', () => tamperedToken({ sub: '1' }), 'token', /signature/],
     [
       'a token of another issuer',
-      () => changed({ iss: 'https://example.com' }),
+      () => tamperedToken({ iss: 'https://example.com' }),
       'token',
       /signature/,
     ],
-    ['an expired token', () => old(65 * 60_000 + 1_000), 'token', /too late/],
-    ['a token without a signature', unsigned, 'token', /has no signature/],
+    ['an expired token', () => tokenIssuedAgo(65 * 60_000 + 1_000), 'token', /too late/],
+    ['a token without a signature', unsignedToken, 'token', /has no signature/],
   ])(
     'rejects a call with %s: 403, a logged reason, and no publish',
     async (_, tokenOf, reason, detail) => {
@@ -190,7 +190,7 @@ describe('a release that tasks call by its URL', () => {
 
   test('accepts a token that expired within the clock tolerance, and publishes a repeat once', async () => {
     const before = final.messages.length;
-    const authorization = `Bearer ${await old(64 * 60_000)}`;
+    const authorization = `Bearer ${await tokenIssuedAgo(64 * 60_000)}`;
     expect([
       await call({ ...byTask, authorization }),
       await call({ ...byTask, authorization }),

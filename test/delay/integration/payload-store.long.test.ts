@@ -220,7 +220,7 @@ describe('when Firestore calls fail', () => {
    * A fake client that rejects every call with `code`, except for reads, which return a document
    * with `fields`.
    */
-  function refusing(code: number, fields: Record<string, unknown> = {}): Firestore {
+  function rejectingClient(code: number, fields: Record<string, unknown> = {}): Firestore {
     const refuse = async () => {
       throw Object.assign(new Error('refused'), { code });
     };
@@ -238,7 +238,7 @@ describe('when Firestore calls fail', () => {
   test.each([4, 7, 8, 13, 14])(
     'each call is STORE_UNAVAILABLE when it is refused with the code %i',
     async (code) => {
-      const store = firestorePayloadStore(refusing(code), system.clock);
+      const store = firestorePayloadStore(rejectingClient(code), system.clock);
       const unavailable = {
         code: 'STORE_UNAVAILABLE',
         message: expect.stringMatching(/^Firestore: refused/),
@@ -257,7 +257,7 @@ describe('when Firestore calls fail', () => {
     async (keepMs, ended) => {
       const time = manualTime();
       const untilMs = time.nowMs() + 60_000;
-      const db = refusing(6, {
+      const db = rejectingClient(6, {
         bytes: part,
         sha256: small.sha256,
         of: 1,
@@ -269,7 +269,7 @@ describe('when Firestore calls fail', () => {
   );
 
   test('a put fails after five conflicts on a chunk', async () => {
-    const store = firestorePayloadStore(refusing(10), system.clock);
+    const store = firestorePayloadStore(rejectingClient(10), system.clock);
     await expect(store.put(small, part, 60_000)).rejects.toMatchObject({
       code: 'STORE_UNAVAILABLE',
       message: 'Firestore: ptk-payloads/ab~0 was changed concurrently in each of 5 attempts',

@@ -21,7 +21,7 @@ const sent = ({ topics }: ReturnType<typeof setUpDelay>) =>
  * A message with the delay id `order 7` and a delay of 5 s, published `publishedMs` after the
  * start.
  */
-const ordered = (
+const delayedMessage = (
   key: string,
   publishedMs: number,
   attributes: Record<string, string> = {},
@@ -65,16 +65,16 @@ describe('cancel', () => {
 
   test('called again also drops messages published since the first call', async () => {
     const world = setUpDelay();
-    await world.delay(ordered('a', 0), context);
+    await world.delay(delayedMessage('a', 0), context);
     await world.system.time.advance(1_000);
     await world.delays.cancel('order 7');
     await world.system.time.advance(2_000);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect(await world.delay(ordered('b', 2_000), context)).toEqual({
+    expect(await world.delay(delayedMessage('b', 2_000), context)).toEqual({
       kind: 'ack',
       reason: 'superseded',
     });
-    expect(await world.delay(ordered('c', 3_001), context)).toEqual({
+    expect(await world.delay(delayedMessage('c', 3_001), context)).toEqual({
       kind: 'ack',
       reason: 'scheduled',
     });
@@ -179,7 +179,10 @@ describe('cancel of an unknown id', () => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
     expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
-    expect(await world.delay(ordered('a', publishedMs), context)).toEqual({ kind: 'ack', reason });
+    expect(await world.delay(delayedMessage('a', publishedMs), context)).toEqual({
+      kind: 'ack',
+      reason,
+    });
     if (world.task(0)) await world.release(world.task(0));
     expect(sent(world)).toEqual(published);
   });
@@ -188,7 +191,7 @@ describe('cancel of an unknown id', () => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
     await world.delays.cancel('order 7');
-    expect(await world.delay(ordered('a', 0, number), context)).toEqual({
+    expect(await world.delay(delayedMessage('a', 0, number), context)).toEqual({
       kind: 'ack',
       reason: 'superseded',
     });
@@ -206,7 +209,7 @@ describe('messages under one id', () => {
       ['c', 3_000, 'scheduled'],
       ['b', 2_000, 'superseded'],
     ] as const)
-      expect(await world.delay(ordered(key, publishedMs), context)).toEqual({
+      expect(await world.delay(delayedMessage(key, publishedMs), context)).toEqual({
         kind: 'ack',
         reason,
       });
@@ -219,7 +222,8 @@ describe('messages under one id', () => {
 
   test('with the same publish time are ordered by message id', async () => {
     const world = setUpDelay();
-    for (const id of ['9', '11', '10']) await world.delay(ordered(`k${id}`, 0, {}, id), context);
+    for (const id of ['9', '11', '10'])
+      await world.delay(delayedMessage(`k${id}`, 0, {}, id), context);
     await world.release(world.task(0));
     expect(sent(world)).toEqual([['final', 'k11', undefined]]);
   });
@@ -231,7 +235,7 @@ describe('messages under one id', () => {
       ['1', 0],
       ['2', 300],
     ] as const)
-      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({
+      expect(await world.delay(delayedMessage('a', publishedMs, {}, messageId), context)).toEqual({
         kind: 'ack',
         reason: 'scheduled',
       });
@@ -241,7 +245,7 @@ describe('messages under one id', () => {
       ['1', 0],
       ['3', 6_000],
     ] as const)
-      expect(await world.delay(ordered('a', publishedMs, {}, messageId), context)).toEqual({
+      expect(await world.delay(delayedMessage('a', publishedMs, {}, messageId), context)).toEqual({
         kind: 'ack',
         reason: 'superseded',
       });
@@ -251,10 +255,13 @@ describe('messages under one id', () => {
   test('get their task on redelivery if creating the task failed', async () => {
     const world = setUpDelay();
     world.failure.schedule = later;
-    expect(await world.delay(ordered('a', 0), context)).toEqual({ kind: 'nack', reason: 'failed' });
+    expect(await world.delay(delayedMessage('a', 0), context)).toEqual({
+      kind: 'nack',
+      reason: 'failed',
+    });
     world.failure.schedule = undefined;
     expect([world.tasks.size, (await world.delays.get('order 7'))?.state]).toEqual([0, 'pending']);
-    expect(await world.delay(ordered('a', 0), context)).toEqual({
+    expect(await world.delay(delayedMessage('a', 0), context)).toEqual({
       kind: 'ack',
       reason: 'scheduled',
     });
@@ -263,9 +270,9 @@ describe('messages under one id', () => {
 
   test('leave tombstones when replaced or superseded', async () => {
     const world = setUpDelay();
-    await world.delay(ordered('a', 1_000, number), context);
-    await world.delay(ordered('b', 2_000, { ...number, 'ptk-seq': '6' }), context);
-    await world.delay(ordered('z', 0, { ...number, 'ptk-seq': '4' }), context);
+    await world.delay(delayedMessage('a', 1_000, number), context);
+    await world.delay(delayedMessage('b', 2_000, { ...number, 'ptk-seq': '6' }), context);
+    await world.delay(delayedMessage('z', 0, { ...number, 'ptk-seq': '4' }), context);
     await world.release(world.task(0));
     expect(
       world.topics.map(([, { attributes }]) => [
@@ -285,13 +292,13 @@ describe('messages under one id', () => {
 
   test('leave a tombstone for a superseded correction, but not again for a redelivery', async () => {
     const world = setUpDelay();
-    await world.delay(ordered('a', 0, number), context);
-    await world.delay(ordered('b', 2_000), context);
+    await world.delay(delayedMessage('a', 0, number), context);
+    await world.delay(delayedMessage('b', 2_000), context);
     const numbers = () => world.topics.map(([, { attributes }]) => attributes['ptk-seq']);
     expect(numbers()).toEqual(['5']);
-    await world.delay(ordered('a', 0, number), context);
+    await world.delay(delayedMessage('a', 0, number), context);
     expect(numbers()).toEqual(['5']);
-    await world.delay(ordered('a', 1_000, { ...number, 'ptk-seq': '6' }, 'c'), context);
+    await world.delay(delayedMessage('a', 1_000, { ...number, 'ptk-seq': '6' }, 'c'), context);
     expect(numbers()).toEqual(['5', '6']);
   });
 
@@ -312,8 +319,8 @@ describe('messages under one id', () => {
 
   test('that are due now have an entry and a task too', async () => {
     const world = setUpDelay();
-    const { 'ptk-delay-ms': _, ...attributes } = ordered('a', 0).attributes;
-    expect(await world.delay({ ...ordered('a', 0), attributes }, context)).toEqual({
+    const { 'ptk-delay-ms': _, ...attributes } = delayedMessage('a', 0).attributes;
+    expect(await world.delay({ ...delayedMessage('a', 0), attributes }, context)).toEqual({
       kind: 'ack',
       reason: 'scheduled',
     });
@@ -324,7 +331,9 @@ describe('messages under one id', () => {
 
   test('are dead-lettered if the id is empty', async () => {
     const world = setUpDelay();
-    expect(await world.delay(ordered('a', 0, { 'ptk-delay-id': '' }), context)).toMatchObject({
+    expect(
+      await world.delay(delayedMessage('a', 0, { 'ptk-delay-id': '' }), context),
+    ).toMatchObject({
       kind: 'deadLetter',
       reason: 'malformed',
     });

@@ -11,7 +11,7 @@ type Choose = (options: number) => number;
 type World = ReturnType<typeof setUpDelay>;
 
 /** Runs a scenario once for every possible sequence of results of `choose`. */
-async function everyWay(run: (choose: Choose) => Promise<void>): Promise<number> {
+async function forEachChoiceSequence(run: (choose: Choose) => Promise<void>): Promise<number> {
   let way: { readonly chosen: number; readonly options: number }[] = [];
   for (let ways = 1; ; ways++) {
     const path = way;
@@ -44,7 +44,7 @@ function gates(world: World, choose: Choose, faults: number) {
       return call(...args);
     };
   /** Applies the call, and then either returns its result or simulates a lost response. */
-  const unsure =
+  const mayLoseResponse =
     <A extends unknown[], T>(call: (...args: A) => Promise<T>) =>
     async (...args: A): Promise<T> => {
       const result = await call(...args);
@@ -59,7 +59,7 @@ function gates(world: World, choose: Choose, faults: number) {
       ...ledger,
       get: gated(ledger.get),
       look: gated(ledger.look),
-      put: gated(unsure(ledger.put)),
+      put: gated(mayLoseResponse(ledger.put)),
     },
     publisher: { publish: gated(publisher.publish) },
     store: memoryRecordStore<never>(world.system.clock),
@@ -140,7 +140,7 @@ test.each([
   'cancel reports who won each race ($dispatches dispatches, $faults lost responses)',
   async ({ dispatches, faults, least }) => {
     const answers = new Set<string>();
-    const ways = await everyWay(async (choose) => {
+    const ways = await forEachChoiceSequence(async (choose) => {
       const { answer, published, tombstones, entryState, kinds } = await raced(
         choose,
         dispatches,
@@ -162,7 +162,7 @@ test.each([
 
 test('reschedule reports the true outcome in every race with a dispatch', async () => {
   const answers = new Set<string>();
-  await everyWay(async (choose) => {
+  await forEachChoiceSequence(async (choose) => {
     const { answer, published, entryState, tasks } = await raced(choose, 1, 1, ({ reschedule }) =>
       reschedule('order 7', 1_767_229_200_000),
     );
@@ -182,7 +182,7 @@ test('reschedule reports the true outcome in every race with a dispatch', async 
 test('cancel ends a recurrence and reports the true outcome in every race with a dispatch', async () => {
   const found = new Set<string>();
   const everyMinute = { everyMs: 60_000, at: 1_767_225_600_000 };
-  await everyWay(async (choose) => {
+  await forEachChoiceSequence(async (choose) => {
     const { answer, published, entryState } = await raced(
       choose,
       1,
@@ -201,7 +201,7 @@ test('cancel ends a recurrence and reports the true outcome in every race with a
 
 test('two cancels report the same outcome in every race with a dispatch', async () => {
   const answers = new Set<string>();
-  await everyWay(async (choose) => {
+  await forEachChoiceSequence(async (choose) => {
     const { answer, published } = await raced(choose, 1, 0, ({ cancel }) =>
       Promise.all([cancel('order 7'), cancel('order 7')]),
     );
@@ -214,7 +214,7 @@ test('two cancels report the same outcome in every race with a dispatch', async 
 
 test('a replacement racing a dispatch is published, and the original at most once', async () => {
   const before = new Set<number>();
-  await everyWay(async (choose) => {
+  await forEachChoiceSequence(async (choose) => {
     const again = { ...draft, key: 'l', attributes: {} };
     const { published, entryState, tasks, topics, release } = await raced(
       choose,

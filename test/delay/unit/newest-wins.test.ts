@@ -150,7 +150,7 @@ describe('a dead letter that is published again by hand', () => {
   });
 
   /** The dead letter's attributes, as written by Pub/Sub's policy or by the delay function. */
-  async function letterBy(who: string): Promise<Record<string, string>> {
+  async function deadLetterBy(who: string): Promise<Record<string, string>> {
     if (who === 'Pub/Sub') return { ...own, ...policyAttributes };
     const { topics, delay, parts } = setUpDelay();
     const verdict = await delay(old, context);
@@ -162,7 +162,7 @@ describe('a dead letter that is published again by hand', () => {
   test.each(['Pub/Sub', 'the delay function'])(
     'and was dead-lettered by %s is dropped if its id was since cancelled or reused',
     async (who) => {
-      const attributes = await letterBy(who);
+      const attributes = await deadLetterBy(who);
       for (const meanwhile of ['nothing', 'cancel', 'schedule'] as const) {
         const { delay, delays, system, tasks, task, release, topics } = setUpDelay();
         await system.time.advance(hour);

@@ -179,7 +179,7 @@ test('a dead-lettered tombstone creates no further tombstone', async () => {
  * Simulates several topics, each with a delay function and a release service. Every message
  * published to these topics is delivered, and every task runs.
  */
-async function goingRound(
+async function runChainedTopics(
   functions: Record<string, Partial<DelayParts> & { finalTopic: string }>,
   attributes: Record<string, string> = {},
 ) {
@@ -221,7 +221,7 @@ const times = <T>(count: number, ...items: T[]): T[] =>
 describe('a topic that is its own target', () => {
   test('delays a message once, and does not republish it afterwards', async () => {
     expect(
-      await goingRound({ a: { finalTopic: 'a', topicOf } }, { 'ptk-delay-ms': '5000' }),
+      await runChainedTopics({ a: { finalTopic: 'a', topicOf } }, { 'ptk-delay-ms': '5000' }),
     ).toMatchObject({
       verdicts: ['a: scheduled', 'a: processed'],
       published: ['a'],
@@ -230,27 +230,27 @@ describe('a topic that is its own target', () => {
   });
 
   test('does not republish a message without a due time', async () => {
-    expect(await goingRound({ a: { finalTopic: 'a', topicOf } })).toMatchObject({
+    expect(await runChainedTopics({ a: { finalTopic: 'a', topicOf } })).toMatchObject({
       verdicts: ['a: processed'],
       published: [],
     });
   });
 
   test('applies the default delay once', async () => {
-    const found = await goingRound({
+    const found = await runChainedTopics({
       a: { finalTopic: 'a', topicOf, options: { defaultMs: 5_000 } },
     });
     expect(found).toMatchObject({ verdicts: ['a: scheduled', 'a: processed'], published: ['a'] });
   });
 
   test('dead-letters a message after 16 passes if the source topic is unknown', async () => {
-    const found = await goingRound({ a: { finalTopic: 'a' } }, { 'ptk-delay-ms': '5000' });
+    const found = await runChainedTopics({ a: { finalTopic: 'a' } }, { 'ptk-delay-ms': '5000' });
     expect(found.verdicts).toEqual(['a: scheduled', ...times(15, 'a: processed'), 'a: loop']);
     expect(found.attributes).toMatchObject({ 'ptk-delay-count': '1', 'ptk-delay-passes': '16' });
   });
 
   test('applies the default delay at most 16 times if the source topic is unknown', async () => {
-    const found = await goingRound({ a: { finalTopic: 'a', options: { defaultMs: 5_000 } } });
+    const found = await runChainedTopics({ a: { finalTopic: 'a', options: { defaultMs: 5_000 } } });
     expect(found.verdicts).toEqual([
       ...times(16, 'a: scheduled'),
       ...times(15, 'a: processed'),
@@ -264,13 +264,13 @@ describe('two topics that are each other’s target', () => {
   const b = { finalTopic: 'a', topicOf };
 
   test('dead-letter a message without a due time after 16 passes', async () => {
-    const found = await goingRound({ a, b });
+    const found = await runChainedTopics({ a, b });
     expect(found.verdicts).toEqual([...times(8, 'a: processed', 'b: processed'), 'a: loop']);
     expect(found.published).toEqual(times(8, 'b', 'a'));
   });
 
   test('publish no tombstone for a looping message', async () => {
-    const found = await goingRound(
+    const found = await runChainedTopics(
       { a, b },
       { 'ptk-key': 'k', 'ptk-stream': 's', 'ptk-epoch': '100', 'ptk-seq': '5' },
     );
@@ -279,7 +279,7 @@ describe('two topics that are each other’s target', () => {
   });
 
   test('delay a message once, and dead-letter it after 15 more passes', async () => {
-    const found = await goingRound({ a, b }, { 'ptk-delay-ms': '5000' });
+    const found = await runChainedTopics({ a, b }, { 'ptk-delay-ms': '5000' });
     expect(found.verdicts).toEqual([
       'a: scheduled',
       ...times(7, 'b: processed', 'a: processed'),
@@ -290,7 +290,7 @@ describe('two topics that are each other’s target', () => {
 
   test('apply the default delay 16 times in total', async () => {
     const options = { defaultMs: 5_000 };
-    const found = await goingRound({ a: { ...a, options }, b: { ...b, options } });
+    const found = await runChainedTopics({ a: { ...a, options }, b: { ...b, options } });
     expect(found.verdicts).toEqual([
       ...times(8, 'a: scheduled', 'b: scheduled'),
       ...times(7, 'a: processed', 'b: processed'),

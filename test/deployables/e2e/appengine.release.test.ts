@@ -19,7 +19,7 @@ afterAll(async () => {
 });
 
 /** A TCP server that counts connections, and proxies them to `onward` if that is given. */
-async function listening(onward?: string) {
+async function startCountingProxy(onward?: string) {
   let connections = 0;
   const server = createServer((socket) => {
     connections += 1;
@@ -39,8 +39,8 @@ async function listening(onward?: string) {
 
 test('a warm-up opens the connections to Pub/Sub and Cloud Tasks that the first task needs', async () => {
   const [pubsub, tasks] = [
-    await listening(emulator.pubsub.address),
-    await listening(emulator.tasks.address),
+    await startCountingProxy(emulator.pubsub.address),
+    await startCountingProxy(emulator.tasks.address),
   ];
   const hosts = {
     PUBSUB_EMULATOR_HOST: `127.0.0.1:${pubsub.port}`,
@@ -55,7 +55,7 @@ test('a warm-up opens the connections to Pub/Sub and Cloud Tasks that the first 
 });
 
 test('an app whose port is in use reports EADDRINUSE and exits with 1', async () => {
-  const { port } = await listening();
+  const { port } = await startCountingProxy();
   const started = startAppEngine({ ...emulator.env, ...settings, PORT: port });
   await expect(started).rejects.toThrow(/ended with 1: appengine does not start: .*EADDRINUSE/);
 });

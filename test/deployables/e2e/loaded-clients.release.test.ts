@@ -26,7 +26,7 @@ const written = (name: string, text: string) => {
   writeFileSync(join(folder, name), text);
   return join(folder, name);
 };
-const teller = written(
+const moduleReporter = written(
   'teller.cjs',
   `require('node:diagnostics_channel').subscribe('http.server.request.start', ({ request }) => {
     if (request.url === '/loaded') console.log(JSON.stringify({ loaded: Object.keys(require.cache) }));
@@ -51,7 +51,7 @@ beforeAll(async () => {
     SINK: 'topic:final',
     FINAL_TOPIC: 'final',
     TASK_QUEUES: `${location}/queues/delays`,
-    NODE_OPTIONS: `--require "${teller}"`,
+    NODE_OPTIONS: `--require "${moduleReporter}"`,
   };
   return async () => {
     rmSync(folder, { recursive: true });

@@ -28,7 +28,7 @@ const anyProject = () => `rest-${randomUUID().slice(0, 8)}`;
 const headers = { ...json, authorization: 'Bearer owner' };
 
 /** Sends a REST request as curl would, and resolves to the response body. */
-const asking =
+const restCaller =
   (target: Target) =>
   async (method: string, path: string, body: unknown = ''): Promise<unknown> =>
     (await askRest(target, `/v1/${path}`, body, { method, headers })).body;
@@ -40,7 +40,7 @@ for (const target of targetsOf('pubsub')) {
       107,
       'topics and subscriptions are made, changed, listed, pulled and deleted',
       async () => {
-        const ask = asking(target);
+        const ask = restCaller(target);
         const project = `projects/${anyProject()}`;
         const [topic, name] = [`${project}/topics/orders`, `${project}/subscriptions/billing`];
         expect(await ask('PUT', topic)).toMatchObject({ name: topic });
@@ -92,7 +92,7 @@ for (const target of targetsOf('firestore')) {
       108,
       'a path is a document or a collection by the number of its segments',
       async () => {
-        const ask = asking(target);
+        const ask = restCaller(target);
         const root = `projects/${anyProject()}/databases/(default)/documents`;
         const name = `${root}/orders/17/lines/a`;
         const fields = {
@@ -246,7 +246,7 @@ describe('REST', () => {
   });
 
   test('serves schemas, and getIamPolicy by GET', async () => {
-    const ask = asking(embedded('pubsub'));
+    const ask = restCaller(embedded('pubsub'));
     const schema = {
       type: 'PROTOCOL_BUFFER',
       definition: 'syntax = "proto3"; message Order { int32 total = 1; }',

@@ -28,7 +28,7 @@ const withStore = (store: RecordStore<DedupRecord>, options = {}): GuardOptions 
 });
 
 /** Fails a store call, and advances the clock past the time allowed for retries. */
-function down(): Promise<never> {
+function failAsUnavailable(): Promise<never> {
   void system.time.advance(100);
   return Promise.reject(
     new ToolkitError('STORE_UNAVAILABLE', 'Redis: connect ECONNREFUSED 10.0.0.3:6379'),
@@ -36,7 +36,7 @@ function down(): Promise<never> {
 }
 
 /** Serves a route that opens `begun` when it starts, and responds once `hold` opens. */
-async function waiting(options?: GuardOptions) {
+async function serveBlockingRoute(options?: GuardOptions) {
   const app = guardedApp(options);
   const begun = gate();
   const hold = gate();
@@ -74,7 +74,7 @@ async function hangUp({ url }: Served, until: Promise<void>): Promise<void> {
 }
 
 /** Repeats the request until the response is no longer 409 (in progress). */
-async function settled({ post }: Served) {
+async function postUntilFinished({ post }: Served) {
   for (;;) {
     const answer = await post('/');
     if (answer.status !== 409) return answer;
@@ -83,7 +83,7 @@ async function settled({ post }: Served) {
 
 describe('concurrent requests with one key', () => {
   test('run once; the others get 409 during the run, and the stored response afterwards', async () => {
-    const { post, hold, begun, runs } = await waiting();
+    const { post, hold, begun, runs } = await serveBlockingRoute();
     const all = Array.from({ length: 20 }, () => post('/'));
     await begun.opened;
     const early = await post('/');
@@ -100,7 +100,9 @@ describe('concurrent requests with one key', () => {
   });
 
   test('get Retry-After in whole seconds, rounded up', async () => {
-    const { post, hold, begun } = await waiting(withStore(records(), { leaseMs: 1_500 }));
+    const { post, hold, begun } = await serveBlockingRoute(
+      withStore(records(), { leaseMs: 1_500 }),
+    );
     const first = post('/');
     await begun.opened;
     expect((await post('/')).headers.get('retry-after')).toBe('2');
@@ -109,7 +111,7 @@ describe('concurrent requests with one key', () => {
   });
 
   test('with a different body get 409 during the first request, and 422 afterwards', async () => {
-    const { post, hold, begun } = await waiting();
+    const { post, hold, begun } = await serveBlockingRoute();
     const first = post('/', '"k"', { a: 1 });
     await begun.opened;
     expect((await post('/', '"k"', { a: 2 })).status).toBe(409);
@@ -121,10 +123,14 @@ describe('concurrent requests with one key', () => {
 
 describe('a client that disconnects', () => {
   test('gets the stored response on retry', async () => {
-    const served = await waiting();
+    const served = await serveBlockingRoute();
     await hangUp(served, served.begun.opened);
     served.hold.open();
-    expect(await settled(served)).toMatchObject({ status: 201, text: '{"run":1}', isReplay: true });
+    expect(await postUntilFinished(served)).toMatchObject({
+      status: 201,
+      text: '{"run":1}',
+      isReplay: true,
+    });
     expect(served.runs()).toBe(1);
   });
 
@@ -149,7 +155,7 @@ describe('a client that disconnects', () => {
       });
       const served = await serve(app);
       await hangUp(served, begun.opened);
-      expect(await settled(served)).toMatchObject({
+      expect(await postUntilFinished(served)).toMatchObject({
         status: 200,
         text: 'first second',
         isReplay: true,
@@ -169,14 +175,18 @@ describe('a handler that destroys its response', () => {
     );
     const served = await serve(app);
     await expect(served.post('/')).rejects.toThrow();
-    expect(await settled(served)).toMatchObject({ status: 200, text: 'ok', isReplay: false });
+    expect(await postUntilFinished(served)).toMatchObject({
+      status: 200,
+      text: 'ok',
+      isReplay: false,
+    });
   });
 });
 
 describe('a store that is down', () => {
   test('causes a 503 that hides the store’s address, and the handler does not run', async () => {
-    const { post, runs } = await waiting(
-      withStore({ get: down, put: down }, { storeTimeoutMs: 100 }),
+    const { post, runs } = await serveBlockingRoute(
+      withStore({ get: failAsUnavailable, put: failAsUnavailable }, { storeTimeoutMs: 100 }),
     );
     const answer = await post('/');
     expect(answer.status).toBe(503);
@@ -190,11 +200,14 @@ describe('a store that is down', () => {
     const ends: RecordStore<DedupRecord> = {
       get: store.get,
       put: (key, record, expected, keepMs) =>
-        record.state === 'done' ? down() : store.put(key, record, expected, keepMs),
+        record.state === 'done' ? failAsUnavailable() : store.put(key, record, expected, keepMs),
     };
     const logged: object[] = [];
     const log = { ...silentLog, error: (fields: object) => void logged.push(fields) };
-    const { post, hold } = await waiting({ ...withStore(ends, { storeTimeoutMs: 100 }), log });
+    const { post, hold } = await serveBlockingRoute({
+      ...withStore(ends, { storeTimeoutMs: 100 }),
+      log,
+    });
     hold.open();
     expect(await post('/')).toMatchObject({ status: 201, text: '{"run":1}', isReplay: false });
     expect(logged).toEqual([expect.objectContaining({ wasRun: true })]);
@@ -205,7 +218,7 @@ describe('a store that is down', () => {
     const frees: RecordStore<DedupRecord> = {
       get: store.get,
       put: (key, record, expected, keepMs) =>
-        record.state === 'failed' ? down() : store.put(key, record, expected, keepMs),
+        record.state === 'failed' ? failAsUnavailable() : store.put(key, record, expected, keepMs),
     };
     const app = guardedApp(withStore(frees, { storeTimeoutMs: 100 }));
     app.post('/', (_request, response) => void response.status(500).send('mine'));
@@ -215,7 +228,7 @@ describe('a store that is down', () => {
 
 test('a request that loses its lease is aborted and gets 409', async () => {
   const store = records();
-  const { post, hold, begun, context } = await waiting(
+  const { post, hold, begun, context } = await serveBlockingRoute(
     withStore(store, { leaseMs: 300, ttlSeconds: 60 }),
   );
   const answer = post('/');

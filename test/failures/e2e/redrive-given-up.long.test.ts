@@ -35,7 +35,7 @@ afterAll(async () => {
 /**
  * Runs `redrive` and returns its output. `--limit 1` keeps it from waiting for more dead letters.
  */
-async function asked(...args: string[]): Promise<string[]> {
+async function runRedrive(...args: string[]): Promise<string[]> {
   const lines: string[] = [];
   await runCli(
     ['redrive', '--subscription', 'dead', '--limit', '1', ...args],
@@ -82,7 +82,7 @@ test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after
     .publishMessage({ data: Buffer.from('10 EUR'), attributes: { 'ptk-key': 'order-17' } });
   await expect.poll(() => verdicts).toEqual(Array(5).fill('failed'));
 
-  const [shown = '', counts] = await asked('--list', '--json');
+  const [shown = '', counts] = await runRedrive('--list', '--json');
   const source = `projects/${projectId}/subscriptions/payments`;
   expect(JSON.parse(shown)).toMatchObject({
     letter: { reason: 'deliveries', source, key: 'order-17', attempts: 5 },
@@ -93,7 +93,7 @@ test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after
   ]);
 
   isWell = true;
-  const lines = await asked(
+  const lines = await runRedrive(
     '--as',
     'accept-new',
     '--reason',

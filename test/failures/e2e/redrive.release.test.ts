@@ -88,7 +88,7 @@ async function withConflict(topic: string) {
 }
 
 /** Ends the command after the only dead letter. Without a limit, it waits five seconds for more. */
-const one = ['--limit', '1'];
+const limitOne = ['--limit', '1'];
 
 test('redrive --as accept-new runs the conflicting message once, and a copy of the old one is a duplicate', async () => {
   const { ran, verdicts, dead, publish } = await withConflict('accepted');
@@ -98,7 +98,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
     '--as',
     'accept-new',
     '--dry-run',
-    ...one,
+    ...limitOne,
   );
   expect(row).toMatch(/^\d+ +accepted {18}order-17 .* would be accepted$/);
   expect(counts).toBe('{"redrive":{"accepted":0,"kept":0,"left":1}}');
@@ -109,7 +109,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
     subscription,
     '--as',
     'accept-new',
-    ...one,
+    ...limitOne,
   );
   expect([code, errors]).toEqual([0, expect.stringMatching(onlyPlace)]);
   expect(out).toMatch(/ accepted\n\{"redrive":\{"accepted":1,"kept":0,"left":0\}\}\n$/);
@@ -125,7 +125,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
 
 test('redrive --as keep-old drops the dead letter, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
-  expect((await asked('--subscription', dead, '--as', 'keep-old', ...one)).at(-1)).toBe(
+  expect((await asked('--subscription', dead, '--as', 'keep-old', ...limitOne)).at(-1)).toBe(
     '{"redrive":{"accepted":0,"kept":1,"left":0}}',
   );
   await emulator.untilEmpty(projectId, 'kept-in', dead);

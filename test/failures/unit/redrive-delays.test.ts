@@ -23,7 +23,7 @@ const release = async (world: World): Promise<string[]> => {
  * Pub/Sub dead-letters a delayed message while the delay function is down. `happens` then acts on
  * the message's delay id, and an operator redrives the message.
  */
-async function sentAgainAfter(happens: (world: World) => Promise<unknown>) {
+async function redriveAfter(happens: (world: World) => Promise<unknown>) {
   const world = setUpDelay();
   const due = { 'ptk-deliver-at': new Date(world.system.clock.nowMs() + 50 * hour).toISOString() };
   const { letters, ask, publisher } = redriving();
@@ -56,7 +56,7 @@ test.each<[string, (world: World) => Promise<unknown>, string[]]>([
 ])(
   'a redriven delayed message respects the latest state of its id if %s',
   async (_, happens, published) => {
-    expect(await sentAgainAfter(happens)).toEqual(published);
+    expect(await redriveAfter(happens)).toEqual(published);
   },
 );
 

@@ -40,7 +40,7 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
 };
 
 /** Selects the fifo layer's indexes. The index on `blocked.since` belongs to the console. */
-const isOurs = ({
+const isFifoIndex = ({
   collectionGroup,
   fieldPath,
 }: {
@@ -51,12 +51,12 @@ const isOurs = ({
  * For each index of the fifo layer, its field names and the index definitions without that index.
  */
 const without: readonly (readonly [string, IndexDefinitions])[] = [
-  ...indexes.filter(isOurs).map((left) => {
+  ...indexes.filter(isFifoIndex).map((left) => {
     const name = left.fields.map(({ fieldPath }) => fieldPath).join(', ');
     return [name, { ...shipped, indexes: indexes.filter((index) => index !== left) }] as const;
   }),
   ...fieldOverrides
-    .filter((override) => isOurs(override) && override.indexes?.length)
+    .filter((override) => isFifoIndex(override) && override.indexes?.length)
     .map(
       (left) =>
         [

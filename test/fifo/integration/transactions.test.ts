@@ -34,7 +34,7 @@ const breaking =
   });
 
 /** A faulty implementation of transactions, in which `change` overrides members of each step. */
-const stepping = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
+const withChangedSteps = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
   breaking((transact) => (key, work) => {
     const changed = (step: Step<Transaction>) => ({ ...step, ...change(step) });
     return transact(key, (steps) => work({ begin: () => changed(steps.begin()) }));
@@ -47,7 +47,7 @@ const broken: Broken<UnderTest>[] = [
   [
     'a step writes though it is not kept',
     together,
-    stepping((step) => ({
+    withChangedSteps((step) => ({
       mark(...args) {
         step.mark(...args);
         step.keep();
@@ -86,7 +86,7 @@ const broken: Broken<UnderTest>[] = [
   [
     'no step is ever stale',
     'a step either sees the uncommitted write of an earlier step or reports isStale',
-    stepping(() => ({ isStale: () => false })),
+    withChangedSteps(() => ({ isStale: () => false })),
   ],
 ];
 

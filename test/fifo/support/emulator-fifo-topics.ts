@@ -40,7 +40,7 @@ type ConsumerParts = Partial<Omit<FifoParts, 'store'>> & {
  * Intervals longer than any test. Only the test triggers sweeps, and the manual clock expires no
  * ack deadline that the client would have to extend.
  */
-const never = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
+const longIntervals = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
 
 /**
  * Sets up publishers, pulling processes of one consumer, and an operator, with real Pub/Sub and
@@ -138,7 +138,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
           return handle(message, context);
         });
         const process = received.push(0) - 1;
-        const minAckDeadline = Duration.from({ seconds: never.ackDeadlineSeconds });
+        const minAckDeadline = Duration.from({ seconds: longIntervals.ackDeadlineSeconds });
         const pull = startPull({
           subscription: pubsubClient(parts.projectId).subscription(subscription, {
             minAckDeadline,
@@ -150,7 +150,7 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
           deadLetters,
           system: patientSystem,
           log,
-          options: { sweepEveryMs: never.sweepEveryMs, closeTimeoutMs: 0 },
+          options: { sweepEveryMs: longIntervals.sweepEveryMs, closeTimeoutMs: 0 },
         });
         onTestFinished(() => pull.close());
         return fifo;

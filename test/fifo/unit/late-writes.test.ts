@@ -24,7 +24,10 @@ const numbers = [1, 2, 3];
  * Delivers all messages concurrently, and redelivers each until it is acked. Resolves to the
  * sequence numbers that were acked before the cursor had passed them.
  */
-async function delivered({ system, cursor }: World, handle: FifoHandler): Promise<number[]> {
+async function deliverUntilAcked(
+  { system, cursor }: World,
+  handle: FifoHandler,
+): Promise<number[]> {
   const tooSoon: number[] = [];
   const deliver = async (seq: number): Promise<void> => {
     const { kind } = await handle(numbered(seq), { ...context(), places: 10 });
@@ -55,7 +58,7 @@ const lateness = [1_200, 2_100, 3_500];
 /** A handler of this duration spans lease renewals. */
 const runMs = 2_600;
 /** A transaction step that stores nothing. */
-const unused = {
+const noOpStep = {
   marker: async () => undefined,
   mark: () => {},
   isStale: () => false,
@@ -104,7 +107,7 @@ describe('fifo with a store that applies writes late', () => {
           runs.push(Number(attributes['ptk-seq']));
           await pause(clock, runMs);
         });
-        expect([late, await delivered(world, handle)]).toEqual([late, []]);
+        expect([late, await deliverUntilAcked(world, handle)]).toEqual([late, []]);
         expect([late, [...new Set(runs)], (await world.cursor())?.last]).toEqual([
           late,
           numbers,
@@ -138,7 +141,7 @@ describe('fifo with a store that applies writes late', () => {
           transaction.push(`${attributes['ptk-seq']}`);
         });
         const cursor = async () => (await records.get('c~s'))?.record;
-        expect([late, await delivered({ system, cursor }, handle)]).toEqual([late, []]);
+        expect([late, await deliverUntilAcked({ system, cursor }, handle)]).toEqual([late, []]);
         expect([late, effects]).toEqual([late, ['1', '2', '3']]);
       }
     },
@@ -153,7 +156,7 @@ describe('fifo with a store that applies writes late', () => {
     const contended: typeof transactions = {
       async transact(key, work) {
         if (++tries > 1) return transactions.transact(key, work);
-        await work({ begin: () => ({ ...unused, transaction: [] }) });
+        await work({ begin: () => ({ ...noOpStep, transaction: [] }) });
         await pause(clock, 2_200);
         return 'contended';
       },

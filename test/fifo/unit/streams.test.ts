@@ -264,7 +264,7 @@ describe('a missing sequence number', () => {
   /**
    * Sets up a gap: message 1 is done, 5 is parked, and `entries` are the outbox entries of 2 to 4.
    */
-  async function missing(
+  async function withGap(
     entries: Record<number, ReturnType<typeof entry>>,
     onMissing: 'report' | 'skip' = 'report',
   ) {
@@ -286,7 +286,7 @@ describe('a missing sequence number', () => {
   }
 
   test('is logged with its outbox state, and republished if the outbox has the message', async () => {
-    const { worker, publisher, logged, handle } = await missing({
+    const { worker, publisher, logged, handle } = await withGap({
       2: entry('published', true),
       3: entry('pending'),
     });
@@ -302,7 +302,7 @@ describe('a missing sequence number', () => {
   });
 
   test('without an outbox entry is skipped if configured, and dead-lettered if it arrives', async () => {
-    const { worker, cursor, handle, meter } = await missing({}, 'skip');
+    const { worker, cursor, handle, meter } = await withGap({}, 'skip');
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1, run: 1 });
     expect([handle.runs, meter.counts.get('ptk.fifo.skipped')]).toEqual([[1, 5], 1]);
     expect(await cursor()).toMatchObject({ last: 5, skipped: [2, 3, 4] });
@@ -314,7 +314,7 @@ describe('a missing sequence number', () => {
   });
 
   test('is skipped only up to the first number with an outbox entry', async () => {
-    const { worker, cursor, handle } = await missing({ 3: entry('pending') }, 'skip');
+    const { worker, cursor, handle } = await withGap({ 3: entry('pending') }, 'skip');
     expect(await worker.sweep()).toEqual({ ...nothing, gaps: 1 });
     expect([handle.runs, await cursor()]).toMatchObject([[1], { last: 2, skipped: [2] }]);
   });

@@ -20,7 +20,7 @@ const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
  * Parks message 2 and the given messages. The worker died after message 1, before it drained the
  * parked messages.
  */
-async function forgotten(...numbers: readonly number[]) {
+async function withUndrainedMessages(...numbers: readonly number[]) {
   const world = fifoProcesses('park');
   const { process, records, cursor } = world;
   for (const number of [2, ...numbers]) await process()(recording())(numbered(number), context());
@@ -31,7 +31,7 @@ async function forgotten(...numbers: readonly number[]) {
 
 describe('a sweep', () => {
   test('runs orphaned parked messages one minute after they were parked', async () => {
-    const { system, process, cursor, parked } = await forgotten(3);
+    const { system, process, cursor, parked } = await withUndrainedMessages(3);
     const handle = recording();
     const worker = process()(handle);
     await system.time.advance(59_999);
@@ -43,7 +43,7 @@ describe('a sweep', () => {
   });
 
   test('skips a leased stream, and checks again a minute later', async () => {
-    const { system, process } = await forgotten();
+    const { system, process } = await withUndrainedMessages();
     const handle = recording();
     const worker = process()(handle);
     await system.time.advance(60_000);
@@ -58,7 +58,7 @@ describe('a sweep', () => {
   });
 
   test('of one leased stream fails if its timer cannot be stored', async () => {
-    const { system, process, parked } = await forgotten();
+    const { system, process, parked } = await withUndrainedMessages();
     void process({ dies: true })(() => new Promise(() => {}))(numbered(2), context());
     await system.time.advance(0);
     const worker = process({ wake: async () => false })(recording());
@@ -89,7 +89,7 @@ describe('a sweep', () => {
   });
 
   test('runs a message once if two sweeps overlap', async () => {
-    const { system, process } = await forgotten();
+    const { system, process } = await withUndrainedMessages();
     const handle = recording();
     await system.time.advance(60_000);
     const found = await Promise.all([process()(handle).sweep(), process()(handle).sweep()]);
@@ -215,7 +215,7 @@ describe('a sweep', () => {
   });
 
   test('counts a handler failure as an attempt, and continues with other streams', async () => {
-    const { system, process, cursor, parked } = await forgotten();
+    const { system, process, cursor, parked } = await withUndrainedMessages();
     const handle = recording(new Error('down'));
     const worker = process()(handle);
     await worker(numbered(2, { 'ptk-stream': 't' }), context());
@@ -229,7 +229,7 @@ describe('a sweep', () => {
   });
 
   test('logs an unreadable stream and continues', async () => {
-    const { system, process, logged } = await forgotten();
+    const { system, process, logged } = await withUndrainedMessages();
     const handle = recording();
     const broken = process({
       look: (_, { stream }) =>
@@ -259,7 +259,7 @@ describe('a sweep', () => {
   });
 
   test('continues with other streams and returns although a handler hangs', async () => {
-    const { system, process, records } = await forgotten();
+    const { system, process, records } = await withUndrainedMessages();
     await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
     await records.put(
       'c~a',
@@ -279,7 +279,7 @@ describe('a sweep', () => {
   });
 
   test('returns after a minute, while a slow handler keeps its concurrency slot', async () => {
-    const { system, process, records } = await forgotten();
+    const { system, process, records } = await withUndrainedMessages();
     await process()(recording())(numbered(2, { 'ptk-stream': 'a' }), context());
     await records.put('c~a', { ...freshCursor(100, 1), rev: 2, last: 1 }, 'absent', 'forever');
     await system.time.advance(60_000);
@@ -328,7 +328,7 @@ describe('a sweep', () => {
   });
 
   test('runs a stream in a concurrency slot, and starts no message after an abort', async () => {
-    const { system, process, parked } = await forgotten(3);
+    const { system, process, parked } = await withUndrainedMessages(3);
     const handle = recording();
     const stop = new AbortController();
     const worker = process()(async (message, { signal }) => {
@@ -350,7 +350,7 @@ describe('a sweep', () => {
   });
 
   test('counts neither a run nor an attempt if the handler nacks', async () => {
-    const { system, process, cursor } = await forgotten();
+    const { system, process, cursor } = await withUndrainedMessages();
     const worker = process()(recording(nack('inProgress', 5)));
     await system.time.advance(60_000);
     expect(await worker.sweep()).toEqual(nothing);

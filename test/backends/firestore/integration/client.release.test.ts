@@ -19,14 +19,14 @@ const another = secondFirestore(databases, databases.open().projectId);
 const lines = Array.from({ length: 20 }, (_, line) => `orders/o/lines/l${line + 10}`);
 const transactions = searchSize({ usual: 12, search: 200 });
 /** The number of concurrent reads outside a transaction, and again inside transactions. */
-const readings = searchSize({ usual: 4, search: 20 });
-const right = { count: 20, total: 2_000 };
+const readCount = searchSize({ usual: 4, search: 20 });
+const expectedTotals = { count: 20, total: 2_000 };
 /**
  * These tests run concurrently, because Google's client waits about 1 s before it retries. On
  * Google's emulator they run serially: a concurrent test that ends as "not run" would mark the
  * wrong test.
  */
-const waitingTogether = { concurrent: !isOfficial };
+const concurrentIfEmbedded = { concurrent: !isOfficial };
 const clients: Firestore[] = [];
 afterAll(() => Promise.all(clients.map((client) => client.terminate())));
 
@@ -57,13 +57,13 @@ const withSettings = (projectId: string) =>
   firestoreClient(databases.emulator.firestore.address, projectId, firestoreSettings());
 
 /** A client configured as the 0.1.0 manual advised, with only `gaxServerStreamingRetries`. */
-const withFlagAlone = (projectId: string) =>
+const clientWithRetryFlagOnly = (projectId: string) =>
   firestoreClient(databases.emulator.firestore.address, projectId, {
     gaxServerStreamingRetries: true,
   });
 
 async function usedBefore(projectId: string): Promise<Firestore> {
-  const db = withFlagAlone(projectId);
+  const db = clientWithRetryFlagOnly(projectId);
   await db.collection('orders').get();
   return db;
 }
@@ -77,7 +77,7 @@ async function ofDeployables(projectId: string): Promise<Firestore> {
 }
 
 /** A client from a second copy of the Firestore package, like the client of `firebase-admin`. */
-function ofAnotherCopy(projectId: string): Firestore {
+function clientFromSecondCopy(projectId: string): Firestore {
   const db = new another.copy.Firestore({
     projectId,
     host: databases.emulator.firestore.address,
@@ -117,11 +117,11 @@ const reads: Record<string, (db: Firestore, reader?: Reader) => Promise<unknown>
 
 test.each([
   ['made with firestoreSettings', withSettings],
-  ['that has the flag alone', withFlagAlone],
+  ['that has the flag alone', clientWithRetryFlagOnly],
   ['that has the flag alone and was used before it was given to a store', usedBefore],
 ])(
   `with broken queries, ${transactions} transactions of a client %s commit the right total or nack`,
-  waitingTogether,
+  concurrentIfEmbedded,
   async (_, connect) => {
     const { db, projectId } = await order(connect);
     const store = firestoreInbox(db, system.clock, 'ptk-dedup');
@@ -153,26 +153,26 @@ test.each([
     expect(stop()).toBe(points.length);
     const acked = verdicts.filter(({ kind }) => kind === 'ack').length;
     expect(acked).toBeGreaterThanOrEqual(transactions / 2);
-    expect(await invoices()).toEqual(Array(acked).fill(right));
+    expect(await invoices()).toEqual(Array(acked).fill(expectedTotals));
 
     const again = ids.filter((_, index) => verdicts[index]?.kind !== 'ack');
     expect(await Promise.all(again.map(deliver))).toEqual(
       Array(again.length).fill(expect.objectContaining({ kind: 'ack' })),
     );
-    expect(await invoices()).toEqual(Array(ids.length).fill(right));
+    expect(await invoices()).toEqual(Array(ids.length).fill(expectedTotals));
   },
 );
 
 describe.each([
   ['made with firestoreSettings', withSettings],
   ['that deployables make', ofDeployables],
-  ['of another copy of the package that was given firestoreSettings later', ofAnotherCopy],
-])('while streams break half way, a client %s', waitingTogether, (_, connect) => {
+  ['of another copy of the package that was given firestoreSettings later', clientFromSecondCopy],
+])('while streams break half way, a client %s', concurrentIfEmbedded, (_, connect) => {
   test.each(Object.entries(reads))(
     'reads %s correctly, inside and outside a transaction',
     async (_, read) => {
       const { db, projectId } = await order(connect);
-      const points = breakPoints(readings - 1);
+      const points = breakPoints(readCount - 1);
       /**
        * Runs concurrent reads, breaks the streams of all but one, and returns the successful
        * results. An aggregation has a single response, so only the first aggregation stream breaks.
@@ -183,7 +183,7 @@ describe.each([
           { projectId },
           ({ call, sent }) => sent === points[call],
         );
-        const results = await Promise.allSettled(Array.from({ length: readings }, reading));
+        const results = await Promise.allSettled(Array.from({ length: readCount }, reading));
         expect(stop()).toBeGreaterThan(0);
         return results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
       };
@@ -193,7 +193,7 @@ describe.each([
       );
       for (const answers of [outside, inside]) {
         expect(answers.length).toBeGreaterThan(0);
-        expect(answers).toEqual(Array(answers.length).fill(right));
+        expect(answers).toEqual(Array(answers.length).fill(expectedTotals));
       }
     },
   );

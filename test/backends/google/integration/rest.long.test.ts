@@ -129,7 +129,7 @@ describe('records by REST', () => {
 });
 
 describe('a read by REST', () => {
-  const told = (status: string) => JSON.stringify([{ error: { status, message: 'no' } }]);
+  const errorBody = (status: string) => JSON.stringify([{ error: { status, message: 'no' } }]);
 
   /** Reads from a server that sends this response once, and then reports a missing document. */
   async function readAfter(status: number, text: string) {
@@ -148,8 +148,8 @@ describe('a read by REST', () => {
   }
 
   test.each([
-    ['an outage', 503, told('UNAVAILABLE')],
-    ['a stream that ends in an error', 200, told('INTERNAL')],
+    ['an outage', 503, errorBody('UNAVAILABLE')],
+    ['a stream that ends in an error', 200, errorBody('INTERNAL')],
     ['a broken connection', 0, ''],
     ['a truncated response', 200, '[{"found":'],
     ['a proxy’s error page', 404, '<html>'],
@@ -161,7 +161,7 @@ describe('a read by REST', () => {
     [
       'a refusal',
       403,
-      told('PERMISSION_DENIED'),
+      errorBody('PERMISSION_DENIED'),
       expect.stringMatching(
         /^Firestore: 7 PERMISSION_DENIED: no; `gcloud .* --role=roles\/datastore.user`/,
       ),

@@ -66,7 +66,8 @@ function worker(
 describe('when Redis is unavailable', () => {
   const unavailable = { kind: 'nack', reason: 'storeUnavailable' };
   /** No store call can succeed in these tests, so the store timeout can be short. */
-  const hastyWorker = (client: RedisClient) => worker(client, async () => undefined, system, 100);
+  const shortTimeoutWorker = (client: RedisClient) =>
+    worker(client, async () => undefined, system, 100);
 
   const node = (port: number, options = {}) => {
     const client = open(`redis://127.0.0.1:${port}`, options);
@@ -85,7 +86,7 @@ describe('when Redis is unavailable', () => {
     'a closed port, with a client that %s: nothing runs and nothing is acked',
     async (_, connect) => {
       const { client, destroy } = connect(await freePort());
-      const { runs, told, deliver } = hastyWorker(client);
+      const { runs, told, deliver } = shortTimeoutWorker(client);
       expect(await Promise.all(['a', 'b', 'c'].map(deliver))).toMatchObject([
         unavailable,
         unavailable,
@@ -124,7 +125,7 @@ describe('when Redis is unavailable', () => {
     const port = await freePort();
     await new Promise<void>((resolve) => silent.listen(port, '127.0.0.1', resolve));
     const { client, destroy } = node(port);
-    const { runs, deliver } = hastyWorker(client);
+    const { runs, deliver } = shortTimeoutWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);
     expect(runs).toEqual([]);
     destroy();
@@ -138,7 +139,7 @@ describe('when Redis is unavailable', () => {
     const client = await open(replica.url).connect();
     // The replica responds with LOADING until it has loaded the primary's data.
     await expect.poll(() => client.info('replication')).toContain('master_link_status:up');
-    const { runs, deliver } = hastyWorker(client);
+    const { runs, deliver } = shortTimeoutWorker(client);
     expect(await deliver('a')).toMatchObject(unavailable);
     expect(runs).toEqual([]);
     await expect(

@@ -8,7 +8,7 @@ import {
 import { silentLog } from '../../../../src/testing/doubles.ts';
 
 /** A pull subscription that suits the defaults: a lease of 60 s and a dedup TTL of 8 days. */
-const fitting: SubscriptionFacts = {
+const suitableSubscription: SubscriptionFacts = {
   ackDeadlineSeconds: 10,
   retentionSeconds: 604_800,
   topicRetentionSeconds: undefined,
@@ -22,7 +22,7 @@ const fitting: SubscriptionFacts = {
 const defaults = { leaseMs: 60_000, ttlSeconds: 691_200 };
 
 const found = (facts: Partial<SubscriptionFacts>, settings: Partial<typeof defaults> = {}) =>
-  checkSubscription({ ...fitting, ...facts }, { ...defaults, ...settings }).map(
+  checkSubscription({ ...suitableSubscription, ...facts }, { ...defaults, ...settings }).map(
     ({ level, text }) => `${level}: ${text}`,
   );
 
@@ -138,7 +138,7 @@ describe('the check at start', () => {
 
   test('uses Pub/Sub’s defaults for missing metadata', async () => {
     const { outcome, warned } = await check(async () => [{}]);
-    expect(outcome).toEqual({ ...fitting, retryPolicy: undefined });
+    expect(outcome).toEqual({ ...suitableSubscription, retryPolicy: undefined });
     expect(warned).toEqual([expect.stringContaining('retryPolicy is not set')]);
   });
 

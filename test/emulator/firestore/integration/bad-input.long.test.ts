@@ -23,7 +23,7 @@ const [there, missing] = [`${root}/c/there`, `${root}/c/missing`];
 
 const text = (bytes: number) => ({ stringValue: 'a'.repeat(bytes) });
 /** A name of `bytes` bytes. Its first character takes two bytes. */
-const named = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
+const nameOfSize = (bytes: number) => `é${'a'.repeat(bytes - 2)}`;
 const nested = (depth: number): object =>
   depth === 0 ? text(1) : { mapValue: { fields: { m: nested(depth - 1) } } };
 const arrays = (depth: number): object =>
@@ -42,7 +42,7 @@ const stored = (field: string, value: object) =>
  * Commits a document of exactly `bytes` bytes. The overhead is 61 bytes: 32 for the document, 23
  * for its name, 2 for each of two field names, and 1 for each of two strings.
  */
-const sized = (bytes: number) =>
+const documentOfSize = (bytes: number) =>
   committed(written(`${root}/c/size`, { a: text(1_000_000), b: text(bytes - 1_000_061) }));
 /** Commits writes whose fields total `bytes` bytes. */
 const payload = (bytes: number) =>
@@ -113,7 +113,7 @@ const refused: Refused[] = [
   },
   {
     what: 'a document of 1,048,577 bytes',
-    ...sized(1_048_577),
+    ...documentOfSize(1_048_577),
     says: [`${root}/c/size`, '1048577 bytes', '1048576'],
   },
   {
@@ -131,7 +131,7 @@ const refused: Refused[] = [
   { what: 'maps and arrays 22 deep', ...stored('m', arrays(11)), says: ['nested', '20'] },
   {
     what: 'a field name of 1,501 bytes',
-    ...stored(named(1_501), text(1)),
+    ...stored(nameOfSize(1_501), text(1)),
     says: ['field name', '1501 bytes', '1500'],
   },
   {
@@ -147,12 +147,12 @@ const refused: Refused[] = [
   })),
   {
     what: 'a document id of 1,501 bytes',
-    ...committed(written(`${root}/c/${named(1_501)}`)),
+    ...committed(written(`${root}/c/${nameOfSize(1_501)}`)),
     says: ['id', '1501 bytes', '1500'],
   },
   {
     what: 'a collection id of 1,501 bytes',
-    ...committed(written(`${root}/${named(1_501)}/a`)),
+    ...committed(written(`${root}/${nameOfSize(1_501)}/a`)),
     says: ['id', '1501 bytes', '1500'],
   },
   {
@@ -235,13 +235,13 @@ const refused: Refused[] = [
 ];
 
 const taken: Taken[] = [
-  { what: 'a document of 1,048,576 bytes', ...sized(1_048_576) },
+  { what: 'a document of 1,048,576 bytes', ...documentOfSize(1_048_576) },
   { what: 'writes of 10,485,760 bytes', ...payload(10_485_760), google: smallMessages },
   { what: 'a text of 1,048,487 bytes', ...stored('a', text(1_048_487)) },
   { what: 'maps 20 deep', ...stored('m', nested(20)) },
   { what: 'maps and arrays 20 deep', ...stored('m', arrays(10)) },
-  { what: 'a field name of 1,500 bytes', ...stored(named(1_500), text(1)) },
-  { what: 'a document id of 1,500 bytes', ...committed(written(`${root}/c/${named(1_500)}`)) },
+  { what: 'a field name of 1,500 bytes', ...stored(nameOfSize(1_500), text(1)) },
+  { what: 'a document id of 1,500 bytes', ...committed(written(`${root}/c/${nameOfSize(1_500)}`)) },
   {
     what: '500 transforms of a document',
     ...committed(written(`${root}/c/t`, {}, { updateTransforms: increments(500) })),

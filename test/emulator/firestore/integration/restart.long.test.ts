@@ -26,7 +26,7 @@ const newFolder = () => join(root, String(folders++));
  * Runs `run` against an emulator that persists to `folder`. Each emulator starts at the same time,
  * as if the clock had been set back.
  */
-async function on(
+async function withEmulatorOn(
   folder: string,
   run: (emulator: EmbeddedFirestore<ReturnType<typeof manualTime>>) => Promise<void>,
 ): Promise<void> {
@@ -41,7 +41,7 @@ async function on(
 }
 
 /** Copies the data folder, to capture the state that a kill at this moment would leave. */
-function killed(folder: string): string {
+function copyAsIfKilled(folder: string): string {
   const copy = newFolder();
   cpSync(folder, copy, { recursive: true });
   return copy;
@@ -73,14 +73,14 @@ describe('Firestore after kill -9', () => {
       bytes: Buffer.from([0, 255]),
       at: new Timestamp(5, 1_000),
     };
-    await on(folder, async ({ target }) => {
+    await withEmulatorOn(folder, async ({ target }) => {
       await withFirestore(target, async (db, projectId) => {
         const { writeTime } = await db.doc('c/a').create(data);
         const gone = db.batch().set(db.doc('c/gone'), {}).set(db.doc('c/kept/below/b'), { n: 1 });
         await gone.commit();
         await db.doc('c/gone').delete();
         await db.doc('c/kept/below/b').update({ n: 2 });
-        await on(killed(folder), async (second) => {
+        await withEmulatorOn(copyAsIfKilled(folder), async (second) => {
           await withFirestore({ ...second.target, projectId }, async (again) => {
             const a = await again.doc('c/a').get();
             expect(a.data()).toEqual(data);
@@ -110,22 +110,22 @@ describe('Firestore after kill -9', () => {
           times.push(BigInt(seconds) * 1_000_000_000n + BigInt(nanos));
         })();
       };
-    await on(folder, async (emulator) => {
+    await withEmulatorOn(folder, async (emulator) => {
       await commit([incremented(`${database}/documents/c/a`)])(emulator);
       await commit([{ delete: `${database}/documents/c/a` }])(emulator);
     });
-    await on(folder, commit([incremented(`${database}/documents/c/a`)]));
+    await withEmulatorOn(folder, commit([incremented(`${database}/documents/c/a`)]));
     expect(times).toEqual([...times].sort((left, right) => Number(left - right)));
     expect(new Set(times).size).toBe(3);
   });
 
   test('a commit repeated with the id of its transaction answers the same and applies nothing twice', async () => {
     const folder = newFolder();
-    await on(folder, async ({ target }) => {
+    await withEmulatorOn(folder, async ({ target }) => {
       await withRawFirestore(target, async (raw, database) => {
         const commit = await beginCommit(raw, database);
         const answer = await raw('Commit', commit);
-        await on(killed(folder), async (second) => {
+        await withEmulatorOn(copyAsIfKilled(folder), async (second) => {
           await withRawFirestore(second.target, async (again) => {
             expect(await again('Commit', commit)).toEqual(answer);
             const [document] = await again('GetDocument', { name: `${database}/documents/c/a` });
@@ -138,13 +138,13 @@ describe('Firestore after kill -9', () => {
 
   test('the outcome of a transaction is forgotten ten minutes after it, also on disk', async () => {
     const folder = newFolder();
-    await on(folder, async ({ target, time }) => {
+    await withEmulatorOn(folder, async ({ target, time }) => {
       await withRawFirestore(target, async (raw, database) => {
         const first = await beginCommit(raw, database);
         await raw('Commit', first);
         await time.advance(600_000);
         await raw('Commit', await beginCommit(raw, database));
-        await on(killed(folder), async (second) => {
+        await withEmulatorOn(copyAsIfKilled(folder), async (second) => {
           await withRawFirestore(second.target, async (again) => {
             expect(await codeOf(again('Commit', first))).toBe('INVALID_ARGUMENT');
           })();
@@ -155,10 +155,10 @@ describe('Firestore after kill -9', () => {
 
   test('a transaction that was live has expired', async () => {
     const folder = newFolder();
-    await on(folder, async ({ target }) => {
+    await withEmulatorOn(folder, async ({ target }) => {
       await withRawFirestore(target, async (raw, database) => {
         const commit = await beginCommit(raw, database);
-        await on(killed(folder), async (second) => {
+        await withEmulatorOn(copyAsIfKilled(folder), async (second) => {
           await withRawFirestore(second.target, async (again) => {
             await expect(again('Commit', commit)).rejects.toThrow('transaction has expired');
           })();
@@ -169,7 +169,7 @@ describe('Firestore after kill -9', () => {
 
   test('a reset leaves nothing on disk', async () => {
     const folder = newFolder();
-    await on(folder, async ({ target, reset, documentCount }) => {
+    await withEmulatorOn(folder, async ({ target, reset, documentCount }) => {
       await withFirestore(target, async (db) => {
         await Promise.all([db.doc('c/a').set({ n: 1 }), db.doc('c/b').set({ n: 1 })]);
         reset();
@@ -177,6 +177,6 @@ describe('Firestore after kill -9', () => {
         await db.doc('c/c').set({ n: 1 });
       })();
     });
-    await on(folder, async ({ documentCount }) => expect(documentCount()).toBe(1));
+    await withEmulatorOn(folder, async ({ documentCount }) => expect(documentCount()).toBe(1));
   });
 });

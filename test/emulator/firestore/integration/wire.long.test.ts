@@ -17,7 +17,7 @@ const readWrite = { newTransaction: { readWrite: {} } };
 const inC = { from: [{ collectionId: 'c' }] };
 
 /** Lists the parts that are present in one streamed response. */
-const heldBy = ({ transaction, document, found, missing, readTime }: RawAnswer) =>
+const partsOf = ({ transaction, document, found, missing, readTime }: RawAnswer) =>
   [
     transaction?.length && 'transaction',
     document && 'document',
@@ -94,7 +94,7 @@ for (const target of firestoreTargets(emulator)) {
       withRawFirestore(target, async (raw, database) => {
         const parent = `${database}/documents`;
         const rows = async () =>
-          (await raw('RunQuery', { parent, structuredQuery: inC })).map(heldBy);
+          (await raw('RunQuery', { parent, structuredQuery: inC })).map(partsOf);
         expect(await rows()).toEqual(['read time']);
         for (const id of ['a', 'b'])
           await raw('Commit', { database, writes: [{ update: { name: `${parent}/c/${id}` } }] });

@@ -11,7 +11,7 @@ const committed: CommitResult = {
 };
 
 /** Commits `count` transactions in sequence. Returns their ids, and the ids kept in the journal. */
-function committedOnes(count: number) {
+function commitTransactions(count: number) {
   const time = manualTime(0);
   const kept = new Set<string>();
   const journal = {
@@ -30,7 +30,7 @@ function committedOnes(count: number) {
 }
 
 test('the outcome of a transaction is remembered for ten minutes', async () => {
-  const { time, transactions, kept, commit, ids } = committedOnes(1);
+  const { time, transactions, kept, commit, ids } = commitTransactions(1);
   const [id = ''] = ids;
   await time.advance(599_999);
   commit();
@@ -42,8 +42,8 @@ test('the outcome of a transaction is remembered for ten minutes', async () => {
 });
 
 test('only the last 20,000 commit outcomes are kept, also in the journal', () => {
-  expect(committedOnes(20_000).kept.size).toBe(20_000);
-  const { transactions, kept, ids } = committedOnes(20_001);
+  expect(commitTransactions(20_000).kept.size).toBe(20_000);
+  const { transactions, kept, ids } = commitTransactions(20_001);
   expect(transactions.outcomeOf(ids[0] ?? '')).toBeUndefined();
   expect(transactions.outcomeOf(ids[1] ?? '')).toBe(committed);
   expect(kept.size).toBe(20_000);

@@ -39,7 +39,7 @@ const ackIds = (bytes: number) => [
   ...Array<string>(4_095).fill(`0-${'1'.repeat(126)}`),
   '0-'.padEnd(bytes - 4_095 * 128, '1'),
 ];
-const ofItsOwn = { notApplicable: 'it has ack ids of its own' };
+const ownAckIds = { notApplicable: 'it has ack ids of its own' };
 const anyPage = { differs: 'answers the first page' };
 const longNames = { differs: 'answers INTERNAL' };
 const noDetach = { notApplicable: 'it has no DetachSubscription' };
@@ -220,7 +220,7 @@ const refused: Refused[] = [
       ackIds: Array.from({ length: 5_000 }, (_, index) => `0-${index}`),
     },
     says: ['ErrorInfo'],
-    google: ofItsOwn,
+    google: ownAckIds,
   },
   {
     what: 'no ack ids',
@@ -300,20 +300,20 @@ const taken: Taken[] = [
     what: 'a stale ack id without exactly-once delivery',
     method: 'Acknowledge',
     request: { subscription: worker, ackIds: ['0-1'] },
-    google: ofItsOwn,
+    google: ownAckIds,
   },
   {
     what: 'ack ids of 524,288 bytes',
     method: 'Acknowledge',
     request: { subscription: worker, ackIds: ackIds(524_288) },
-    google: ofItsOwn,
+    google: ownAckIds,
   },
   ...[0, 600].map((ackDeadlineSeconds) => {
     return {
       what: `a lease of ${ackDeadlineSeconds} s`,
       method: 'ModifyAckDeadline',
       request: { subscription: worker, ackIds: ['0-1'], ackDeadlineSeconds },
-      google: ofItsOwn,
+      google: ownAckIds,
     };
   }),
   ...[10, 600].map((streamAckDeadlineSeconds) => ({

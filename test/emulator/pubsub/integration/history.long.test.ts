@@ -10,7 +10,7 @@ afterAll(emulator.stop);
 beforeEach(emulator.reset);
 
 /** Formats each history event as the seconds since the first event, its kind and its resource. */
-function told(messageId?: string): string[] {
+function historyLines(messageId?: string): string[] {
   const events = emulator.history(messageId);
   const [first] = events;
   return events.map(({ atMs, kind, fault, resource }) =>
@@ -31,7 +31,7 @@ describe('the history of a message', () => {
       await raw.pull(subscription);
       await time.advance(10_000);
       await raw.acknowledge(subscription, await raw.pull(subscription));
-      expect(told(id)).toEqual([
+      expect(historyLines(id)).toEqual([
         '0 published orders',
         '0 delivered worker',
         '0 nacked worker',
@@ -40,7 +40,7 @@ describe('the history of a message', () => {
         '11 delivered worker',
         '11 acked worker',
       ]);
-      expect(told(other)).toEqual([
+      expect(historyLines(other)).toEqual([
         '0 published orders',
         '1 delivered worker',
         '11 expired worker',
@@ -64,12 +64,12 @@ describe('the history of a message', () => {
       const id = firstOf(await raw.publish(topic, ['1']));
       for (let attempt = 1; attempt <= 5; attempt++)
         await raw.modifyDeadline(subscription, await raw.pull(subscription), 0);
-      expect(told(id).slice(-2)).toEqual(['0 nacked worker', '0 dead worker']);
+      expect(historyLines(id).slice(-2)).toEqual(['0 nacked worker', '0 dead worker']);
       expect(emulator.history().at(-2)).toMatchObject({ kind: 'published', resource: dead });
 
       const late = firstOf(await raw.publish(topic, ['2']));
       await time.advance(600_000);
-      expect(told(late)).toEqual(['0 published orders', '600 dropped worker']);
+      expect(historyLines(late)).toEqual(['0 published orders', '600 dropped worker']);
     }),
   );
 
@@ -103,12 +103,12 @@ describe('the history of a message', () => {
       for (let call = 0; call < 11; call++)
         ids.push(...(await raw.publish(topic, new Array(1_000).fill('x'))));
       expect(emulator.history().map(({ messageId }) => messageId)).toEqual(ids.slice(-10_000));
-      expect(told(ids[0])).toEqual([]);
+      expect(historyLines(ids[0])).toEqual([]);
       emulator.reset();
       expect(emulator.history()).toEqual([]);
       const id = firstOf(await raw.publish(await raw.createTopic('again'), ['x']));
-      expect(told()).toEqual(['0 published again']);
-      expect(told(id)).toEqual(told());
+      expect(historyLines()).toEqual(['0 published again']);
+      expect(historyLines(id)).toEqual(historyLines());
     }),
   );
 });

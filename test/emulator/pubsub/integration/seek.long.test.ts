@@ -39,7 +39,7 @@ async function withMessages(
 
 for (const target of pubsubTargets(embedded)) {
   /** Pulls the currently available messages with a raw request, bypassing the client library. */
-  const there = async (pubsub: PubSub, subscription: Subscription) => {
+  const pullAvailable = async (pubsub: PubSub, subscription: Subscription) => {
     const raw = rawPubsub(target, pubsub.projectId);
     const received = await raw.pull(subscription.name);
     raw.close();
@@ -56,7 +56,7 @@ for (const target of pubsubTargets(embedded)) {
     statementHere(41, 'a seek to the future acks all messages', async (pubsub) => {
       const subscription = await withMessages(pubsub, ['1', '2']);
       await subscription.seek(fromNow(hourMs));
-      expect(await there(pubsub, subscription)).toEqual([]);
+      expect(await pullAvailable(pubsub, subscription)).toEqual([]);
     });
 
     statementHere(41, 'a seek to the past redelivers retained acked messages', async (pubsub) => {
@@ -77,7 +77,7 @@ for (const target of pubsubTargets(embedded)) {
         await raw.acknowledge(subscription.name, received.slice(0, 1));
         raw.close();
         await subscription.seek(fromNow(-hourMs));
-        expect(await there(pubsub, subscription)).toEqual(textsOf(received.slice(1)));
+        expect(await pullAvailable(pubsub, subscription)).toEqual(textsOf(received.slice(1)));
       },
     );
 
@@ -96,9 +96,9 @@ for (const target of pubsubTargets(embedded)) {
         await subscription.createSnapshot('half');
         await pubsub.topic('orders').publishMessage({ data: Buffer.from('later') });
         await subscription.seek(fromNow(hourMs));
-        expect(await there(pubsub, subscription)).toEqual([]);
+        expect(await pullAvailable(pubsub, subscription)).toEqual([]);
         await subscription.seek('half');
-        expect((await there(pubsub, subscription)).sort()).toEqual(['held', 'later']);
+        expect((await pullAvailable(pubsub, subscription)).sort()).toEqual(['held', 'later']);
       },
     );
 

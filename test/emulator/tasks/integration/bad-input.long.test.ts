@@ -24,8 +24,8 @@ const [queue, missing, deleted] = ['busy', 'missing', 'deleted'].map(
 const [live, gone, never] = ['live', 'gone', 'never'].map((id) => `${queue}/tasks/${id}`);
 const url = `http://${await refusingAddress()}/`;
 /** The instant 720 h ahead of the emulator's clock. */
-const furthest = 1_769_817_600;
-const later = { scheduleTime: { seconds: furthest } };
+const latestScheduleSeconds = 1_769_817_600;
+const later = { scheduleTime: { seconds: latestScheduleSeconds } };
 const seconds = (count: number, nanos = 0) => ({ seconds: count, nanos });
 
 const created = (name: string | undefined, config: object = {}) => ({
@@ -137,7 +137,7 @@ const refused: Refused[] = [
   })),
   {
     what: 'a schedule more than 720 h ahead',
-    ...http({}, { scheduleTime: seconds(furthest, 1_000_000) }),
+    ...http({}, { scheduleTime: seconds(latestScheduleSeconds, 1_000_000) }),
     says: ['scheduleTime', '2026-01-31T00:00:00.001Z', '720h'],
   },
   {

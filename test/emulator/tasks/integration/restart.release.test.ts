@@ -30,7 +30,7 @@ const start = async (folder: string, startAtMs?: number): Promise<Stack> => {
 /**
  * Starts a second emulator on a copy of the first emulator's data, as if the first had been killed.
  */
-const killed = (awayMs = 0): Promise<Stack> => {
+const restartAfterKill = (awayMs = 0): Promise<Stack> => {
   const folder = join(root, `killed-${++folders}`);
   cpSync(join(root, 'first'), folder, { recursive: true });
   return start(folder, first.time.nowMs() + awayMs);
@@ -53,7 +53,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     const name = await first.createQueue('settings', config);
     await first.client.pauseQueue({ name });
     const [before] = await first.client.getQueue({ name });
-    const second = await killed();
+    const second = await restartAfterKill();
     expect((await second.client.getQueue({ name }))[0]).toEqual(before);
     expect(before).toMatchObject({ state: 'PAUSED', rateLimits: { maxDispatchesPerSecond: 7 } });
     await second.createTask(name, '/settings');
@@ -69,7 +69,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
       scheduleTime: atTime(dueAtMs),
       appEngineHttpRequest,
     });
-    const second = await killed(15 * dayMs);
+    const second = await restartAfterKill(15 * dayMs);
     await second.time.advance(15 * dayMs - 1);
     expect(second.app.received('/delayed')).toEqual([]);
     const [task] = await second.client.getTask({ name: name ?? '', responseView: 'FULL' });
@@ -89,7 +89,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
       appEngineHttpRequest: null,
       httpRequest: { url: `${first.app.url}/oauth`, oauthToken },
     });
-    const second = await killed(hourMs);
+    const second = await restartAfterKill(hourMs);
     await second.time.advance(0);
     const [token = ''] = first.app
       .received('/oauth')
@@ -106,7 +106,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     await first.createTask(queue, '/overdue', {
       scheduleTime: atTime(first.time.nowMs() + 40_000),
     });
-    const second = await killed(hourMs);
+    const second = await restartAfterKill(hourMs);
     await second.time.advance(0);
     expect(second.app.received('/overdue')).toHaveLength(1);
   });
@@ -124,7 +124,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     expect([first.app.received('/under-way').length, first.app.received('/run').length]).toEqual([
       1, 1,
     ]);
-    const second = await killed();
+    const second = await restartAfterKill();
     await second.time.advance(0);
     const counts = (path: string) =>
       second.app.received(path).map(({ headers }) => headers['x-appengine-taskretrycount']);
@@ -136,7 +136,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     first.app.answerStatus('/tried', 500);
     await first.createTask(queue, '/tried');
     await first.time.advance(10_000);
-    const second = await killed();
+    const second = await restartAfterKill();
     await second.time.advance(19_999);
     expect(second.app.received('/tried')).toEqual([]);
     await second.time.advance(1);
@@ -158,7 +158,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     await first.time.advance(0);
     // The response to this call waits until all earlier changes are saved.
     await first.client.getQueue({ name: queue });
-    const second = await killed(hourMs - 1);
+    const second = await restartAfterKill(hourMs - 1);
     const again = () =>
       Promise.all(
         ['done', 'deleted'].map((id) => codeOf(second.createTask(queue, '/gone', { id }))),
@@ -173,7 +173,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     const name = await first.createQueue('dropped');
     await first.createTask(name, '/dropped', { scheduleTime: atTime(first.time.nowMs() + 60_000) });
     await first.client.deleteQueue({ name });
-    const second = await killed(7 * dayMs - 1);
+    const second = await restartAfterKill(7 * dayMs - 1);
     expect(await codeOf(second.createQueue('dropped'))).toBe('FAILED_PRECONDITION');
     await second.time.advance(1);
     expect(await codeOf(second.createQueue('dropped'))).toBe('OK');
@@ -186,7 +186,7 @@ describe('Cloud Tasks, killed and started again on its data', () => {
     await first.createTask(queue, '/purged');
     await first.client.purgeQueue({ name: queue });
     const [{ purgeTime }] = await first.client.getQueue({ name: queue });
-    const second = await killed();
+    const second = await restartAfterKill();
     expect((await second.client.getQueue({ name: queue }))[0].purgeTime).toEqual(purgeTime);
     expect(second.emulator.pending(queue)).toEqual([]);
   });

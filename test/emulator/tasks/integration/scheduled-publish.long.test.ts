@@ -57,7 +57,7 @@ async function schedule(
 }
 
 /** Pulls the available messages, and returns the text, attributes and ordering key of each. */
-async function there(subscription: string) {
+async function pullAvailable(subscription: string) {
   const received = await raw.pull(subscription);
   return received.map((each) => [textOf(each), each.message.attributes, each.message.orderingKey]);
 }
@@ -67,9 +67,9 @@ describe('a task that publishes by itself', () => {
     const { topic, subscription } = await worker(raw);
     await schedule(topic, time.nowMs() + 30 * dayMs);
     await time.advance(30 * dayMs - 1);
-    expect(await there(subscription)).toEqual([]);
+    expect(await pullAvailable(subscription)).toEqual([]);
     await time.advance(1);
-    expect(await there(subscription)).toEqual([['later', { kind: 'reminder' }, 'k']]);
+    expect(await pullAvailable(subscription)).toEqual([['later', { kind: 'reminder' }, 'k']]);
     expect(tasks.pending()).toEqual([]);
   });
 
@@ -83,7 +83,7 @@ describe('a task that publishes by itself', () => {
       faults.add({ kind, rpc: 'Publisher.Publish', times: 1 });
       await schedule(topic, time.nowMs() + 1_000);
       await time.advance(10_000);
-      expect(await there(subscription)).toHaveLength(copies);
+      expect(await pullAvailable(subscription)).toHaveLength(copies);
       expect(tasks.pending()).toEqual([]);
     },
   );
@@ -108,7 +108,7 @@ describe('a task that publishes by itself', () => {
       const { topic, subscription } = await worker(raw);
       await schedule(topic, time.nowMs() + 1_000, httpRequest);
       await time.advance(1_000);
-      expect(await there(subscription)).toEqual([]);
+      expect(await pullAvailable(subscription)).toEqual([]);
       const [pending] = tasks.pending();
       const [task] = await client.getTask({ name: pending?.name ?? '' });
       expect(task.lastAttempt?.responseStatus).toMatchObject({ code });
