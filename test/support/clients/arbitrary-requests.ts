@@ -2,9 +2,9 @@ import fc from 'fast-check';
 import protobuf from 'protobufjs';
 
 /**
- * What a field may hold that the service knows, by its name or by `Type.name`; under `''` for any
- * text. A field that is named here, itself or by its oneof, is nearly always there, or few requests
- * would come past the first check.
+ * Realistic values for request fields, keyed by field name or `Type.name`. The key `''` applies to
+ * any string. A field that is listed here, directly or through its oneof, is almost always set;
+ * otherwise few requests would pass the first validation.
  */
 export type Plausible = Readonly<Record<string, readonly string[]>>;
 
@@ -12,7 +12,7 @@ type Message = Readonly<Record<string, unknown>>;
 
 const deepest = 5;
 const extremes = [0, -1, 1, 2 ** 31 - 1, -(2 ** 31)];
-/** Around the limits that the services document. */
+/** Numbers near the documented limits of the services. */
 const documented = [
   4, 5, 9, 10, 15, 60, 100, 101, 600, 601, 1_000, 1_001, 86_400, 999_999_999, 1_000_000_000,
 ];
@@ -64,8 +64,8 @@ const often = <T>(likely: fc.Arbitrary<T>, odd: fc.Arbitrary<T>, weight = 19): f
   fc.oneof({ weight, arbitrary: likely }, { weight: 1, arbitrary: odd });
 
 /**
- * Requests of a type as the wire can carry them: any field may be absent, at its limits, absurd, or
- * about something real.
+ * Generates arbitrary requests of a protobuf type. Each field may be absent, at a limit,
+ * nonsensical, or the name of a real resource.
  */
 export function arbitraryRequest(type: protobuf.Type, plausible: Plausible): fc.Arbitrary<Message> {
   const made = new Map<string, fc.Arbitrary<Message>>();
@@ -110,7 +110,7 @@ export function arbitraryRequest(type: protobuf.Type, plausible: Plausible): fc.
     const absent = fc.constant<Message>({});
     return isLikely(field) ? often(present, absent) : often(absent, present, 7);
   };
-  /** At most one member of a oneof. */
+  /** Generates a message that sets at most one member of each oneof. */
   const message = (of: protobuf.Type, depth: number): fc.Arbitrary<Message> => {
     const key = `${of.fullName} ${depth}`;
     const known = made.get(key);

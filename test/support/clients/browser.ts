@@ -3,7 +3,7 @@ import { afterAll, beforeAll, beforeEach, inject, onTestFinished } from 'vitest'
 import { quietChromium } from '../servers/chromium.ts';
 import { hangMs } from '../time/until.ts';
 
-/** What a page did that no page may do. */
+/** Forbidden behaviour of a page: dialogs, errors and requests to other origins. */
 export type Faults = {
   readonly dialogs: string[];
   readonly errors: string[];
@@ -11,8 +11,8 @@ export type Faults = {
 };
 
 /**
- * One browser for the tests of a file; each `open` gives a page of its own profile, closed after
- * the test. Without a Chromium they are skipped.
+ * Shares one browser among the tests of a file. Each `open` returns a page with its own profile,
+ * which is closed after the test. The tests are skipped if Chromium is not installed.
  */
 export function useBrowser() {
   const executablePath = inject('chromium');
@@ -35,7 +35,7 @@ export function useBrowser() {
       faults.dialogs.push(dialog.message());
       void dialog.dismiss();
     });
-    // Chromium tells what the content security policy has stopped as an error of the page.
+    // Chromium reports content security policy violations as console errors.
     page.on(
       'console',
       (message) => message.type() === 'error' && faults.errors.push(message.text()),

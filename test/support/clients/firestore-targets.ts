@@ -44,19 +44,19 @@ export async function embeddedFirestore<T extends Time = Time>(
   };
 }
 
-/** The embedded emulator, and Google's where it runs. */
+/** The embedded emulator, plus Google's emulator if it is running. */
 export function firestoreTargets(embedded: { readonly target: Target }): Target[] {
   const google = googleTarget('firestore');
   return google ? [embedded.target, google] : [embedded.target];
 }
 
 /**
- * On Google's emulator competing transactions time each other out, so the client's five attempts
- * may not be enough there.
+ * Transaction options for a target. On Google's emulator, competing transactions time each other
+ * out, so the client's default of five attempts may not be enough.
  */
 export const attemptsOn = ({ name }: Target) => ({ maxAttempts: name === 'google' ? 50 : 5 });
 
-/** A test with a client and a project of its own. */
+/** Wraps a test body, and gives it its own Firestore client and project. */
 export function withFirestore(
   target: Target & { readonly projectId?: string },
   run: (db: Firestore, projectId: string) => Promise<void>,
@@ -72,7 +72,7 @@ export function withFirestore(
   };
 }
 
-/** What the answers of several calls hold. */
+/** The response fields that tests read, combined across several RPCs. */
 export type RawAnswer = {
   readonly transaction?: Buffer;
   readonly commitTime?: Timestamp;
@@ -88,8 +88,8 @@ export type RawAnswer = {
 };
 
 /**
- * One call on the wire, tried once; a stream may take further requests, and its answers are
- * collected.
+ * Makes one gRPC call without retries, and collects its responses. A streaming call also sends the
+ * `further` requests.
  */
 export type RawFirestore = (
   method: string,
@@ -101,7 +101,8 @@ export const firestoreDefinition = serviceOf(firestoreProtos(), 'google.firestor
 const RawClient = grpc.makeGenericClientConstructor(firestoreDefinition, 'Firestore');
 
 /**
- * A test below the client: every field of a request and an answer in the open, nothing tried again.
+ * Wraps a test body that bypasses the Firestore client. The test sees every request and response
+ * field, and no call is retried.
  */
 export function withRawFirestore(
   target: Target,
@@ -129,7 +130,8 @@ function callOnce(
   const method = firestoreDefinition[name];
   if (!method) throw new Error(`the protos hold no method ${name}`);
   const { path, requestSerialize, responseDeserialize } = method;
-  // Google's emulator lists only for the owner, and takes the database of a stream from a header.
+  // Google's emulator allows listing only for the owner, and reads a stream's database from a
+  // header.
   const metadata = new grpc.Metadata();
   metadata.set('authorization', 'Bearer owner');
   if (method.requestStream && 'database' in request)
@@ -176,12 +178,12 @@ export function codeOf(promise: Promise<unknown>): Promise<unknown> {
 }
 
 /**
- * The request of a query, for `RawFirestore`: the client would ask Google's emulator three times
- * for each refusal, over seconds.
+ * Converts a query to a request for `RawFirestore`. The Firestore client would send a rejected
+ * query to Google's emulator three times, which takes seconds.
  */
 export const onWire = (query: object) => (query as { toProto(): object }).toProto();
 
-/** The collection `c` with documents, given by their paths in it. */
+/** Writes documents to the collection `c`. The keys are paths within that collection. */
 export async function fill(
   db: Firestore,
   documents: Readonly<Record<string, object>>,

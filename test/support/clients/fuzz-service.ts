@@ -10,17 +10,17 @@ export type FuzzedService = {
   readonly client: WireClient;
   readonly methods: readonly WireMethod[];
   readonly plausible: Plausible;
-  /** Makes what the requests before may have deleted. */
+  /** Recreates the resources that earlier requests may have deleted. */
   prepare(): Promise<void>;
-  /** A call that succeeds on a server in order. */
+  /** A call that succeeds if the server is healthy. */
   live(): Promise<Answer>;
-  /** The methods that wait for something to happen, as long as their client does. */
+  /** The methods that may block until the client's deadline. */
   readonly waiting?: readonly string[];
-  /** What this service may answer besides. */
+  /** Additional status codes that this service may return. */
   readonly alsoAllowed?: readonly string[];
 };
 
-/** What a client's mistake may answer: nothing that a client tries again. */
+/** The status codes allowed for a bad request. Clients retry none of them. */
 const permanent = [
   'OK',
   'INVALID_ARGUMENT',
@@ -33,8 +33,8 @@ const permanent = [
 const waitMs = 100;
 
 /**
- * Ten times as many runs at night. `FUZZ_RUNS` and `FUZZ_SEED` override both values; a failure
- * prints seed and path.
+ * The number of runs and the seed for fast-check. The search tier makes ten times as many runs.
+ * `FUZZ_RUNS` and `FUZZ_SEED` override the values. A failure prints its seed and path.
  */
 export function fuzzing(runs: number): { readonly numRuns: number; readonly seed: number } {
   const { FUZZ_RUNS, FUZZ_SEED } = process.env;
@@ -44,7 +44,7 @@ export function fuzzing(runs: number): { readonly numRuns: number; readonly seed
   };
 }
 
-/** `FUZZ_RUNS` of a thousand and more take minutes. */
+/** With `FUZZ_RUNS` of 1,000 or more, a test takes minutes. */
 export const fuzzTimeoutMs = 600_000;
 
 export function expectPermanent(
@@ -57,7 +57,7 @@ export function expectPermanent(
     expect(details).toMatch(/^the embedded emulator does not support \w/);
 }
 
-/** The request of which no field is set, for every method of a service. */
+/** Tests that no method of a service returns a retryable error for an empty request. */
 export function takesEmptyRequests(
   target: Target,
   methods: readonly WireMethod[],
@@ -79,7 +79,7 @@ export function takesEmptyRequests(
   statement(target, 4, 'no method responds to an empty request with a retryable code', run, google);
 }
 
-/** Every method of a service with requests of its type, and with bodies of no type. */
+/** Fuzzes every method of a service with well-typed requests and with random bytes. */
 export function fuzzService({
   client,
   methods,
@@ -141,7 +141,7 @@ export function fuzzService({
 
 const randomBytes = fc.oneof(
   fc.uint8Array({ maxLength: 60 }),
-  // A tag and a length that promise more than there is.
+  // A field tag followed by a length that exceeds the remaining bytes.
   fc
     .tuple(fc.integer({ min: 1, max: 30 }), fc.uint8Array({ maxLength: 20 }))
     .map(([tag, rest]) => Uint8Array.of(tag * 8 + 2, 127, ...rest)),

@@ -1,17 +1,20 @@
 import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import { expect } from 'vitest';
 
-/** Hands out what is counted when it is asked. */
+/** A metric reader that collects only on demand. */
 class AskedReader extends MetricReader {
   protected override async onForceFlush(): Promise<void> {}
   protected override async onShutdown(): Promise<void> {}
 }
 
-/** OpenTelemetry's SDK, and what it was given. */
+/** Sets up the OpenTelemetry SDK, with access to the recorded metrics. */
 export function sdk() {
   const reader = new AskedReader();
   const provider = new MeterProvider({ readers: [reader] });
-  /** `name{values of the attributes but for the consumer}` → sum, or number of values. */
+  /**
+   * Maps `name{attribute values}` to a counter's sum or a histogram's count. The `consumer`
+   * attribute is omitted.
+   */
   const counts = async (): Promise<Record<string, number>> => {
     const { resourceMetrics, errors } = await reader.collect();
     expect(errors).toEqual([]);

@@ -15,7 +15,7 @@ export type PlainPage = {
    * not be nested.
    */
   texts(tag: string, className?: string): string[];
-  /** What the last action answered. */
+  /** The result message of the last action. */
   readonly outcome: string | undefined;
   readonly links: readonly { readonly text: string; readonly url: string }[];
   /** The forms that post, each with the label of its button. */

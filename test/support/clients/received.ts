@@ -1,6 +1,6 @@
 import type { Message, PubSub, Subscription } from '@google-cloud/pubsub';
 
-/** What comes to a topic from now on, through a subscription of its own; every message is acked. */
+/** Collects and acks a topic's new messages through a dedicated subscription. */
 export type Inbox = {
   readonly messages: Message[];
   count(messages: number): Promise<Message[]>;

@@ -5,7 +5,7 @@ import { isOfficial } from '../runner/official.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
-    /** What the test is put to. */
+    /** The emulator that the test runs against. */
     target?: Target['name'];
     /** What Google's emulator does instead; such a test is expected to fail there. */
     differs?: string;
@@ -16,27 +16,27 @@ declare module 'vitest' {
 export type Target = { readonly name: 'embedded' | 'google'; readonly address: string };
 
 /**
- * Where Google's emulator is not asked: it differs from production, or lacks what the test needs
- * (time, faults).
+ * Why a test does not apply to Google's emulator: that emulator differs from production, or lacks a
+ * feature that the test needs (manual time, fault injection).
  */
 export type Exception = { readonly differs: string } | { readonly notApplicable: string };
 
 /**
- * Google's emulator when it runs on this machine; say so in one `describe` per file beside the
- * embedded one.
+ * Google's emulator, if it is running on this machine. A test file gives it one `describe` block,
+ * next to the block for the embedded emulator.
  */
 export function googleTarget(service: 'pubsub' | 'firestore'): Target | undefined {
   const address = inject(service === 'pubsub' ? 'googlePubsub' : 'googleFirestore');
   return address ? { name: 'google', address } : undefined;
 }
 
-/** A test of what Google's emulator does otherwise may hang there. */
+/** The timeout of a test that is expected to fail on Google's emulator, where it may hang. */
 const differsWithinMs = 8_000;
 
 /**
- * One numbered statement of `src/emulator/CONFORMANCE.md` as one test. An exception is not
- * registered on Google's emulator, except that `npm run conformance` looks whether it still
- * differs.
+ * Registers a test for one numbered statement of `src/emulator/CONFORMANCE.md`. A test with an
+ * `Exception` does not run on Google's emulator, except that `npm run conformance` checks whether
+ * the behaviour still differs.
  */
 export function statement(
   target: Target,
@@ -64,9 +64,10 @@ export function pubsubClient(target: Target, projectId: string): PubSub {
 }
 
 /**
- * Options of a subscriber whose ack ids a test makes stale under exactly-once delivery. The client
- * extends what it holds at a random moment, and a request with one stale id fails for all: once in
- * some 400 runs it would drop the redelivery too, which then stays away for a minute.
+ * Subscriber options for tests that let ack ids expire under exactly-once delivery. The client
+ * extends its leases at a random moment, and one expired id fails the whole request. In about one
+ * run of 400, the client would also drop the redelivered message, which then does not return for a
+ * minute.
  */
 export const neverExtending = { maxExtensionTime: Duration.from({ seconds: 0 }) };
 

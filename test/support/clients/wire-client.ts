@@ -11,17 +11,17 @@ export type WireMethod = {
   readonly takesStream: boolean;
 };
 
-/** How a call ended, and everything it answered before. */
+/** The final status of a call, and the messages received before it. */
 export type Answer = {
   readonly code: string | undefined;
   readonly details: string;
   readonly messages: readonly Record<string, unknown>[];
 };
 
-/** Below the codecs of grpc-js: bodies are bytes, so that they need not be messages at all. */
+/** A gRPC client that sends raw bytes, so a request body need not be a valid message. */
 export type WireClient = {
   send(method: WireMethod, bodies: readonly Uint8Array[], deadlineMs?: number): Promise<Answer>;
-  /** The same with messages of the method's type. */
+  /** Like `send`, but encodes the requests with the method's request type. */
   ask(method: WireMethod, requests: readonly object[], deadlineMs?: number): Promise<Answer>;
   close(): void;
 };
@@ -58,10 +58,10 @@ const encoded = ({ requestType }: WireMethod, request: object): Uint8Array =>
 
 const asBytes = (bytes: Uint8Array) => Buffer.from(bytes);
 
-/** @param usualDeadlineMs only ends a hang */
+/** @param usualDeadlineMs the default deadline, which only guards against a hang */
 export function wireClient(address: string, usualDeadlineMs = 60_000): WireClient {
   const client = new grpc.Client(address, grpc.credentials.createInsecure());
-  // On the wire a call of one message is a stream of one message.
+  // On the wire, a unary call is the same as a stream with one message.
   const send: WireClient['send'] = ({ path, responseType }, bodies, deadlineMs = usualDeadlineMs) =>
     new Promise((resolve) => {
       const call = client.makeBidiStreamRequest(path, asBytes, asBytes, new grpc.Metadata(), {
@@ -73,7 +73,7 @@ export function wireClient(address: string, usualDeadlineMs = 60_000): WireClien
           responseType.toObject(responseType.decode(bytes), { longs: String, arrays: true }),
         ),
       );
-      // The code comes with `status`.
+      // The `status` event reports the error code.
       call.on('error', () => undefined);
       call.on('status', ({ code, details }) =>
         resolve({ code: grpc.status[code], details, messages }),
@@ -105,7 +105,7 @@ const services = {
   tasks: ['@google-cloud/tasks', 'google.cloud.tasks.v2.CloudTasks'],
 } as const;
 
-/** All methods of a service at an address, until the tests of the file are over. */
+/** A client for all methods of a service. The client is closed after the file's tests. */
 export function wireService(name: keyof typeof services, address: string): WireService {
   const [packageName, ...names] = services[name];
   const protos = readProtos(packageName);

@@ -1,4 +1,4 @@
-/** A database as full as the console has to bear, and everything that its pages read. */
+/** Builds the largest database that the console must handle, and lists the reads of its pages. */
 
 import type { Firestore } from '@google-cloud/firestore';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
@@ -16,7 +16,11 @@ import { hash, keyHashOf, shardOf } from '../../../src/shared/core/message.ts';
 import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';
 
-/** Of each stream the consumer has done number 1; where more were given, number 2 has not come. */
+/**
+ * The numbers of streams, parked messages and delayed messages; `many` is the number of problems of
+ * each kind. The consumer has handled message 1 of each stream. In longer streams, message 2 is
+ * missing.
+ */
 export type Size = {
   readonly streams: number;
   readonly parked: number;
@@ -25,7 +29,7 @@ export type Size = {
 };
 export type Planted = readonly [path: string, fields: object];
 
-/** More of each than the 300 documents that a page may read. */
+/** Each count exceeds the limit of 300 document reads per page. */
 export const beyondReads: Size = { streams: 1_000, parked: 1_000, delayed: 1_000 };
 
 const epoch = 100;
@@ -37,16 +41,16 @@ const batchesAtOnce = 4;
 const streamOf = (n: number) => `order-${n}`;
 
 /**
- * Every document that a page may read, without what none shows. `many` of each kind need somebody:
- * more than a list shows.
+ * Generates the documents that pages may read, without the fields that no page shows. There are
+ * `many` problems of each kind, which is more than a list shows.
  */
 export function* documentsOf(
   { streams, parked, delayed, many = 300 }: Size,
   nowMs: number,
 ): Generator<Planted> {
   const at = (minutesAgo: number) => new Date(nowMs - minutesAgo * minute);
-  // One stream has half of what is parked, a tenth of the others have the rest, and all else is
-  // done.
+  // One stream has half of the parked messages, and a tenth of the streams share the rest. All
+  // other streams are fully handled.
   const [half, waiting] = [Math.ceil(parked / 2), Math.ceil(streams / 10)];
   const next = (n: number) =>
     n === 0 ? half + 3 : n <= waiting ? Math.ceil(half / waiting) + 3 : 2;
@@ -157,7 +161,7 @@ export async function writeDocuments(
   await Promise.all(Array.from({ length: batchesAtOnce }, write));
 }
 
-/** What each page reads, and what its next one does. */
+/** The read function of each console page. Some also read the next page of results. */
 export const pages: Readonly<Record<string, (sources: Sources) => Promise<ReadResult>>> = {
   Now: readProblems,
   Message: (sources) => readMessage(sources, 'k2'),

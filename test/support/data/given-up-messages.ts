@@ -1,8 +1,8 @@
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 
 /**
- * What Pub/Sub adds to a message that it gives up, after five deliveries from the subscription of
- * `testMessage`.
+ * The attributes that Pub/Sub adds when it dead-letters a message after five deliveries from the
+ * subscription of `testMessage`.
  */
 export const policyAttributes = {
   CloudPubSubDeadLetterSourceDeliveryCount: '5',
@@ -11,7 +11,7 @@ export const policyAttributes = {
   CloudPubSubDeadLetterSourceTopicPublishTime: '2026-01-01T00:00:00.000+00:00',
 } as const;
 
-/** A dead letter as Pub/Sub's own policy makes it. */
+/** A dead letter as forwarded by Pub/Sub's dead-letter policy. */
 export const givenUp = (
   data: string,
   attributes: Readonly<Record<string, string>> = {},

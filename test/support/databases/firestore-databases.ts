@@ -8,13 +8,13 @@ import { isOfficial, notRun, officialFirestore } from '../runner/official.ts';
 
 export type Databases<T extends Time> = {
   readonly emulator: Emulator<T>;
-  /** An empty database, and as many clients of it as asked for: each is another process's. */
+  /** Opens an empty database. Each `client()` call returns a new client, to simulate a process. */
   open(): { readonly projectId: string; client(): Firestore };
 };
 
 /**
- * One embedded emulator for a test file, or Google's in that mode; all clients are closed at the
- * end.
+ * Starts one embedded emulator for a test file. With `EMULATORS=official`, the databases are on
+ * Google's emulator. All clients are closed after the file's tests.
  */
 export async function firestoreDatabases<T extends Time = Time>(
   time: T = realTime() as Time as T,

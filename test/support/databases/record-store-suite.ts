@@ -12,7 +12,7 @@ export const note = (runId: string, rev = 1, result = 'x', changes: Partial<Note
   ...changes,
 });
 
-/** The contract on a store whose client is there for all of its tests. */
+/** Runs the `RecordStore` contract tests against one store, which all the tests share. */
 export function recordStoreSuite(
   name: string,
   create: () => Promise<{ readonly store: RecordStore<DedupRecord>; close(): Promise<void> }>,

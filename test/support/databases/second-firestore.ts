@@ -10,8 +10,8 @@ const require = createRequire(import.meta.url);
 export type SecondFirestore = { readonly copy: typeof firestore; readonly db: firestore.Firestore };
 
 /**
- * A client of a second copy of the package, as `firebase-admin` brings one: its classes are others
- * than those that our adapters import.
+ * A client from a second copy of the Firestore package, such as `firebase-admin` installs. Its
+ * classes differ from the classes that the adapters import.
  */
 export function secondFirestore(databases: Databases<Time>, projectId: string): SecondFirestore {
   const copy = secondCopy();
@@ -25,8 +25,8 @@ const cached = () =>
   Object.entries(require.cache).filter(([path]) => path.includes('/@google-cloud/firestore/'));
 
 /**
- * The package loads some modules at their first use, such as the listener. Those must be this
- * copy's too, as they are in a folder of its own.
+ * The package loads some modules, such as the listener, on first use. Those modules must also
+ * belong to this copy, as they would in a separate installation.
  */
 function secondCopy(): typeof firestore {
   let own: ReturnType<typeof cached> = [];

@@ -3,12 +3,12 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { ContractHooks, OpenStore } from '../../../src/testing/contracts/contract.ts';
 
 type Contract<S> = (hooks: ContractHooks, open: OpenStore<S>, openDown?: OpenStore<S>) => void;
-/** What is wrong with a store, the test that finds it, and the members that make it so. */
+/** A store defect, the title of the test that must detect it, and the overrides that cause it. */
 export type Broken<S> = readonly [fault: string, title: string, breakIt: (store: S) => Partial<S>];
 
 /**
- * Each test of a contract fails for a store that breaks its promise; the integration tests have
- * those that pass.
+ * Checks that a contract's tests fail for stores that violate its guarantees. The integration tests
+ * run the contract against working stores.
  */
 export function findsBrokenStores<S extends object>(
   contract: Contract<S>,
@@ -58,7 +58,7 @@ function testsOf<S>(
   return tests;
 }
 
-/** The store, but that each of its calls fails. */
+/** Returns a copy of the store in which every call fails with `error`. */
 function throwing<S extends object>(store: S, error: Error): S {
   const fail = async () => {
     throw error;

@@ -1,8 +1,8 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 
 /**
- * A client whose transactions lose as many reads of their handlers, each by an error of this code;
- * 10 says that another transaction has won. A read of dedup records is not lost.
+ * Wraps a client so that the first `times` reads in transactions fail with this gRPC code. Code 10
+ * (ABORTED) means that another transaction has won. Reads of dedup records never fail.
  */
 export function losing(db: Firestore, times: number, code = 10): Firestore {
   let left = times;
@@ -30,7 +30,10 @@ export function losing(db: Firestore, times: number, code = 10): Firestore {
 
 type Method = (...args: unknown[]) => unknown;
 
-/** Members that are functions are called on the client itself, which has private fields. */
+/**
+ * Proxies an object and replaces one method. Methods are bound to the original object, because the
+ * client has private fields.
+ */
 const withMember = <T extends object>(
   target: T,
   changed: string,

@@ -7,7 +7,7 @@ import { manualSystem } from '../time/manual-system.ts';
 
 type Parts = Parameters<typeof startSharedPull>[0];
 
-/** What `startSharedPull` needs of a subscription, and what became of the deliveries it emits. */
+/** A fake subscription for `startSharedPull`, which records the outcome of each delivery. */
 export class FakeSubscription extends EventEmitter {
   readonly name = 'projects/p/subscriptions/s';
   readonly done: string[] = [];
@@ -49,7 +49,7 @@ export class FakeSubscription extends EventEmitter {
   }
 }
 
-/** A pull of a fake subscription in manual time. */
+/** Starts a pull consumer on a fake subscription, with a manual clock. */
 export function fakePull(
   handle: Parts['handle'],
   { options, deadLetters = keptDeadLetters(), sweepsAtStart = false }: Partial<Parts> = {},

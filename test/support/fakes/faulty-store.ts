@@ -2,17 +2,17 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore, Revised } from '../../../src/shared/core/ports.ts';
 
 export type StoreFault =
-  /** Applied; the caller hears an error. */
+  /** The write is applied, but the caller gets an error. */
   | 'answer-lost'
-  /** Not applied; the caller hears an error. */
+  /** The write is not applied, and the caller gets an error. */
   | 'failed'
   /**
-   * Applied; the caller hears that its own write is in the way, as a client that repeats a commit
-   * by itself does.
+   * The write is applied, but the caller gets a conflict with its own write. This happens when a
+   * client retries a commit internally.
    */
   | 'own-conflict';
 
-/** A store whose puts go wrong in the order given, and then work. */
+/** Wraps a store so that successive puts suffer the given faults. Later puts succeed. */
 export function faultyStore<R extends Revised>(
   store: RecordStore<R>,
   faults: (StoreFault | 'none')[],

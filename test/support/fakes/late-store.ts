@@ -1,15 +1,15 @@
 import type { RecordStore, Revised } from '../../../src/shared/core/ports.ts';
 
-/** A put as it was sent, and which one it is, from 1. */
+/** The arguments of a put, and its position among all puts, counted from 1. */
 export type SentPut<R> = { readonly nth: number; readonly key: string; readonly record: R };
 
 /**
- * A store that applies writes late, as one that is slow or cut off does: its caller gives such a
- * put up, and it lands all the same. Everything else of the store is as it was, and what other
- * processes write through the store itself is at once.
+ * Wraps a store so that puts are applied late, as with a slow or disconnected store: the caller
+ * times out, but the write still takes effect. Other methods, and writes made directly to the
+ * wrapped store, are not delayed.
  *
- * @param until what a put waits for before it is applied: a `gate` that the test opens, or a time
- * (`after`); `undefined`: nothing
+ * @param until returns the promise that a put waits for, such as a `gate` or a timer (`after`), or
+ * `undefined` for no delay
  */
 export const lateStore = <R extends Revised, More extends object>(
   store: RecordStore<R> & More,

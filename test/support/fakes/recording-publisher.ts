@@ -8,13 +8,13 @@ export type Published = {
 };
 
 /**
- * Publishes nowhere and remembers every message, in order; a request is refused with what `refusal`
- * returns.
+ * A fake publisher that records every message in order. If `refusal` returns an error, the request
+ * fails with that error.
  */
 export type RecordingPublisher = Publisher & {
   readonly published: Published[];
   refusal: (topic: string, messages: readonly OutgoingMessage[]) => Error | undefined;
-  /** The numbers published, of one stream or of all. */
+  /** The published sequence numbers of one stream, or of all streams. */
   numbers(stream?: string): number[];
 };
 

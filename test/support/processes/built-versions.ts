@@ -36,7 +36,7 @@ export function builtPackage(version: Version): string {
     renameSync(unfinished, folder);
   } catch (error) {
     rmSync(unfinished, { recursive: true });
-    // Another process may have been quicker.
+    // Another process may have created the folder first.
     if (!existsSync(folder)) throw error;
   }
   return folder;

@@ -8,8 +8,8 @@ type Variables = Readonly<Record<string, string>>;
 const main = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.url));
 
 /**
- * The built command as a process of its own, with these variables alone: its exit code, and what it
- * prints.
+ * Runs the built CLI in a child process that does not inherit the test's configuration. Resolves to
+ * the exit code and the output.
  */
 export function runCommand(
   args: readonly string[],

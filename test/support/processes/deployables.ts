@@ -20,10 +20,10 @@ export type Deployed = Running & {
   readonly log: readonly Record<string, unknown>[];
 };
 
-/** A busy machine can outlast the defaults, 10 s and 5 s. */
+/** A busy machine can exceed the default timeouts of 10 s and 5 s. */
 const longTimeouts = { STORE_TIMEOUT_MS: '60000', ...longProbe };
 
-/** What `npm run build` made, as a process of its own. */
+/** Starts a deployable from the output of `npm run build` in a child process. */
 async function start(
   name: string,
   script: string,
@@ -65,7 +65,7 @@ export type PushOptions = {
   readonly raw?: string;
 };
 
-/** Posts as Pub/Sub pushes; resolves to the status. */
+/** Posts a body like a Pub/Sub push request, and resolves to the HTTP status. */
 export async function post(
   url: string,
   body: unknown,

@@ -1,8 +1,6 @@
 import { TestRunner } from 'vitest';
 
-/**
- * Ends the test that asks for it: counted as not run, and the reason is told at the end of the run.
- */
+/** Skips the current test. The reason is printed at the end of the run. */
 export function endNotRun(reason: string): never {
   const test = TestRunner.getCurrentTest();
   if (!test) throw new Error(reason);

@@ -2,15 +2,15 @@ import { inject } from 'vitest';
 import { endNotRun } from './not-run.ts';
 
 /**
- * `EMULATORS=official`: what needs neither faults nor manual time nor inspection is put to Google's
- * emulators.
+ * With `EMULATORS=official`, tests run against Google's emulators unless they need fault injection,
+ * manual time or inspection.
  */
 export const isOfficial = process.env.EMULATORS === 'official';
 
-/** What the embedded emulator has and Google's have not. */
+/** Features of the embedded emulator that Google's emulators lack. */
 export type Lacking = 'faults' | 'manual time' | 'inspection';
 
-/** The address of Google's Firestore emulator in this mode, which cannot do without it. */
+/** The address of Google's Firestore emulator, which `EMULATORS=official` requires. */
 export function officialFirestore(): string {
   const address = inject('googleFirestore');
   if (!address)
@@ -18,5 +18,5 @@ export function officialFirestore(): string {
   return address;
 }
 
-/** Ends the test that asks for it. */
+/** Skips the current test because Google's emulators lack a feature. */
 export const notRun = (lacking: Lacking): never => endNotRun(`needs ${lacking}`);

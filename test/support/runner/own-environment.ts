@@ -5,8 +5,8 @@ import { afterAll, vi } from 'vitest';
  * order that changes from run to run: a `FIRESTORE_EMULATOR_HOST` that one leaves would send the
  * clients of the next to an emulator that is closed.
  */
-// Google's clients prefer these to the address that a test gives them, so those of the developer's
-// shell must not count.
+// Google's clients prefer these variables to the address that a test passes, so values from the
+// developer's shell must be removed.
 for (const name of ['FIRESTORE_EMULATOR_HOST', 'PUBSUB_EMULATOR_HOST', 'CLOUD_TASKS_EMULATOR_HOST'])
   delete process.env[name];
 // A command under test must not open the developer's own database.

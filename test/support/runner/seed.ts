@@ -6,7 +6,7 @@
 /** The seed of all random input. Fixed, unless `TEST_SEED` names another. */
 export const seed: number = seedOf(process.env.TEST_SEED);
 
-/** How many cases, runs or messages a search tries. */
+/** Selects an input size: `search` in the search tier, and `usual` in all other tiers. */
 export const searchSize = <Size>({
   usual,
   search,

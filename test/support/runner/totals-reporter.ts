@@ -2,7 +2,7 @@ import type { Reporter, TestCase, TestModule } from 'vitest/node';
 import { skipReasonOf } from './requirements.ts';
 import { seedOf } from './seed.ts';
 
-/** Why tests did not run, and how many for each reason; empty where all ran. */
+/** The number of skipped tests for each skip reason. Empty if no test was skipped. */
 function reasonsOf(tests: readonly TestCase[]): string[] {
   const reasons = new Map<string, number>();
   for (const test of tests) {
@@ -18,8 +18,9 @@ const countOf = (tests: readonly TestCase[], state: string) =>
   tests.filter((test) => test.result().state === state).length;
 
 /**
- * What `EMULATORS=official` put to Google's emulators: in the project `emulator` the tests of
- * statements, in the others all. A statement that was put to both counts once.
+ * The totals of the tests that `EMULATORS=official` ran against Google's emulators: the conformance
+ * tests of the `emulator` project, and all tests of the other projects. A conformance test that ran
+ * against both emulators counts once.
  */
 function officialTotals(tests: readonly TestCase[]): string {
   const keyOf = ({ module, name }: TestCase) => `${module.moduleId} ${name}`;
@@ -43,7 +44,7 @@ export default class TotalsReporter implements Reporter {
 
   onTestRunEnd(modules: readonly TestModule[], errors: readonly unknown[]): void {
     const tests = modules.flatMap((module) => [...module.children.allTests()]);
-    // A file that could not be loaded has no tests and would not count.
+    // A file that failed to load has no tests, so it must be counted separately.
     const unloaded = modules.filter(
       (module) =>
         module.state() === 'failed' && countOf([...module.children.allTests()], 'failed') === 0,

@@ -3,17 +3,17 @@ import { realTime, type Time } from '../../../src/emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../../src/entry/emulator.ts';
 import { isOfficial, notRun } from '../runner/official.ts';
 
-/** What the deployables of a test file run on. */
+/** The emulated services that the deployables of a test file use. */
 export type Backend = Pick<Emulator, 'env' | 'tasks' | 'appEngine' | 'faults' | 'close'> & {
   readonly pubsub: Pick<Emulator['pubsub'], 'address'>;
   readonly firestore: Pick<Emulator['firestore'], 'address'>;
-  /** Ends a test that must look into the backlog where nobody can. */
+  /** Skips the current test on Google's emulators, whose backlog cannot be inspected. */
   checkInspected(): void;
-  /** Resolves once these subscriptions hold no message without an ack. */
+  /** Resolves once these subscriptions have no unacked messages. */
   untilEmpty(projectId: string, ...subscriptions: readonly [string, ...string[]]): Promise<void>;
   /**
-   * A lease for deployables that only `expireLeases` ends. Google's emulators have no clock to
-   * move, so there it is short and real.
+   * A lease duration for deployables, so long that only `expireLeases` ends it. Google's emulators
+   * have no adjustable clock, so with them the lease is short and expires in real time.
    */
   readonly leaseMs: number;
   /**
@@ -26,7 +26,7 @@ export type Backend = Pick<Emulator, 'env' | 'tasks' | 'appEngine' | 'faults' | 
 /** The longest ack deadline: a push is not repeated only because the machine is busy. */
 export const longAckDeadline = { ackDeadlineSeconds: 600 } as const;
 
-/** Resolves once these subscriptions hold no message without an ack. */
+/** Resolves once these subscriptions have no unacked messages. */
 export function untilAcked(
   { pubsub }: Pick<Emulator, 'pubsub'>,
   projectId: string,
@@ -52,8 +52,8 @@ function skippingTime(): Time & { skip(ms: number): void } {
 }
 
 /**
- * The embedded emulator; with `EMULATORS=official` Google's Pub/Sub and Firestore, and of ours
- * Cloud Tasks alone.
+ * Starts the embedded emulator. With `EMULATORS=official`, Pub/Sub and Firestore come from Google's
+ * emulators, and only Cloud Tasks from the embedded emulator.
  */
 export async function startBackend(options: EmulatorOptions = {}): Promise<Backend> {
   const time = skippingTime();

@@ -3,12 +3,12 @@ import { findProgram } from '../../../tools/scripts/servers/find-program.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {
-    /** Where Chromium is; empty where there is none. */
+    /** The path of Chromium, or an empty string if it is not installed. */
     chromium: string;
   }
 }
 
-/** It asks nobody but the pages of a test. */
+/** Chromium flags that disable background traffic, so that only test pages are requested. */
 export const quietChromium: string[] = [
   '--disable-background-networking',
   '--disable-component-update',
@@ -27,7 +27,7 @@ export function chromiumPath(): string | undefined {
   return findProgram('chromium-headless-shell') ?? findProgram('chromium');
 }
 
-/** Looks for it once, for the tests of all files. */
+/** Locates Chromium once for all test files. */
 export default function setup(project: TestProject): void {
   project.provide('chromium', chromiumPath() ?? '');
 }

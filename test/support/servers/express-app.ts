@@ -17,7 +17,7 @@ export type Answered = {
 
 export type Served = {
   readonly url: string;
-  /** Posts JSON under the key. */
+  /** Posts JSON with `key` as the `Idempotency-Key` header. `null` omits the header. */
   post(
     path: string,
     key?: string | null,
@@ -27,7 +27,7 @@ export type Served = {
   send(path: string, init: RequestInit): Promise<Answered>;
 };
 
-/** The app on a free port of loopback until the test is over. */
+/** Serves the app on a free loopback port until the test ends. */
 export async function serve(app: Express): Promise<Served> {
   const server = await new Promise<Server>((resolve) => {
     const listening = app.listen(0, '127.0.0.1', () => resolve(listening));
@@ -69,7 +69,7 @@ export type GuardOptions = Partial<IdempotencyKeyParts> & {
   readonly over?: Partial<IdempotentParts>;
 };
 
-/** The middleware over a memory store. */
+/** Creates the idempotency middleware with an in-memory store. */
 export function guard({ over, ...parts }: GuardOptions = {}) {
   const store = memoryRecordStore<DedupRecord>(system.clock);
   const idempotent = createIdempotent({
@@ -83,7 +83,8 @@ export function guard({ over, ...parts }: GuardOptions = {}) {
 }
 
 /**
- * An app that parses JSON and texts, guards each route, and has no error page in the test's output.
+ * An app that parses request bodies, applies the idempotency middleware to every route, and does
+ * not log errors to the test output.
  */
 export function guardedApp(options?: GuardOptions): Express {
   const app = express();

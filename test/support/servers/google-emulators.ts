@@ -13,17 +13,18 @@ declare module 'vitest' {
   }
 }
 
-/** Where Google's emulators are asked beside ours; `npm test` asks ours alone. */
+/** Whether this run also uses Google's emulators. `npm test` uses only the embedded emulator. */
 const isAsked = () =>
   process.env.TEST_TIER === 'search' ||
   process.env.EMULATORS === 'official' ||
   Boolean(process.env.CONFORMANCE);
 
-/** The projects of a run share them. */
+/** The running emulators, which all Vitest projects of a run share. */
 const shared: Partial<Record<GoogleService, Promise<RunningGoogleEmulator>>> = {};
 
 /**
- * Starts Google's emulators as referee where the machine has them, and says so where it has not.
+ * Starts Google's emulators as the reference implementation, or reports that they are not
+ * installed.
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const installed = findGoogleEmulators();

@@ -5,20 +5,20 @@ export type Network = {
   /** Where clients connect. */
   readonly port: number;
   leadTo(port: number): void;
-  /** Every connection ends, and none is taken until `mend`. */
+  /** Closes every connection, and refuses new connections until `mend` is called. */
   cut(): Promise<void>;
   mend(): Promise<void>;
   /**
-   * Nothing goes either way on the connections of now, and nobody is told: neither FIN nor RST. New
-   * ones work.
+   * Silently drops all traffic on the current connections, without a FIN or RST. New connections
+   * work.
    */
   silence(): void;
-  /** Nothing goes either way until the returned function lets all of it through. */
+  /** Buffers traffic in both directions until the returned function is called. */
   hold(): () => void;
   close(): Promise<void>;
 };
 
-/** A way to a server on this machine that fails as networks do. */
+/** Starts a TCP proxy to a local server. The proxy can simulate network failures. */
 export async function openNetwork(): Promise<Network> {
   let target = 0;
   const pairs = new Set<readonly [Socket, Socket]>();
@@ -66,7 +66,7 @@ export async function openNetwork(): Promise<Network> {
     silence() {
       for (const pair of pairs) {
         stop(pair);
-        // What still comes is taken, as a kernel takes it.
+        // Keep reading and discard the data, so that the sender's writes still succeed.
         for (const socket of pair) socket.resume();
       }
     },

@@ -21,7 +21,7 @@ export async function startRedisCluster(): Promise<RedisCluster> {
   const folder = await mkdtemp(join(tmpdir(), 'ptk-redis-cluster-'));
   const nodes = await Promise.all(
     ['a', 'b', 'c'].map(async (name) => {
-      // The default, port + 10000, may be no port at all.
+      // The default cluster bus port, port + 10000, may exceed 65535.
       const bus = await freePort();
       const cluster = [
         '--cluster-enabled',
@@ -72,7 +72,7 @@ function untilClusterIsUp(
   });
 }
 
-/** One node that has all slots, and tells clients that it is reached at the port given. */
+/** Starts a single-node cluster that announces the given port to clients. */
 export async function startLoneNode(announcedPort: number): Promise<RedisServer> {
   const announced = [
     '--cluster-announce-ip',
@@ -83,7 +83,7 @@ export async function startLoneNode(announcedPort: number): Promise<RedisServer>
   return loneNode({}, (...cluster) => startRedisServer(...cluster, ...announced));
 }
 
-/** One node that has all slots, takes TLS alone, and is found by its address. */
+/** Starts a single-node cluster that accepts only TLS and is reached by IP address. */
 export function startSecureNode(
   certificate: 'server' | 'named',
   authority: Buffer,
@@ -121,7 +121,7 @@ async function loneNode(
   return { ...server, kill };
 }
 
-/** A sentinel of one server, `main`, which it reaches at the port given. */
+/** Starts a sentinel that monitors one server, named `main`, at the given port. */
 export async function startSentinel(port: number): Promise<Pick<RedisServer, 'port' | 'kill'>> {
   const folder = await mkdtemp(join(tmpdir(), 'ptk-redis-sentinel-'));
   const file = join(folder, 'sentinel.conf');

@@ -5,9 +5,9 @@ import { type RedisServer, startRedisServer } from './redis-server.ts';
 export type FaultyRedis = {
   /** What clients connect to, before and after a failover. */
   readonly url: string;
-  /** The next command is applied, and its connection ends before the answer comes. */
+  /** Applies the next command, but closes its connection before the reply arrives. */
   loseNextAnswer(): void;
-  /** What is written from now on is acknowledged as before and does not reach the replica. */
+  /** Stops replication. Later writes are still acknowledged, but do not reach the replica. */
   holdReplication(): Promise<void>;
   /**
    * The primary dies and the replica takes its place: what was written since `holdReplication` is
@@ -17,9 +17,7 @@ export type FaultyRedis = {
   close(): Promise<void>;
 };
 
-/**
- * A real primary and a real replica behind one address, as Memorystore's standard tier has them.
- */
+/** Starts a real primary and replica behind one address, like Memorystore's standard tier. */
 export async function startFaultyRedis(): Promise<FaultyRedis> {
   const primary = await startRedisServer('--repl-diskless-sync-delay', '0');
   const replica = await startRedisServer('--replicaof', `127.0.0.1 ${primary.port}`);
@@ -29,7 +27,7 @@ export async function startFaultyRedis(): Promise<FaultyRedis> {
     for (const command of commands) await client.sendCommand(command);
     client.destroy();
   };
-  /** Waits, without end, until the replica has what was written before. */
+  /** Waits, with no timeout, until the replica has all earlier writes. */
   const replicated = () => send(primary, ['SET', 'ptk:replicated', '1'], ['WAIT', '1', '0']);
   await replicated();
   return {
@@ -50,7 +48,7 @@ export async function startFaultyRedis(): Promise<FaultyRedis> {
   };
 }
 
-/** One address that leads to one server at a time. */
+/** Starts a TCP proxy that forwards to one server at a time. */
 async function openEndpoint(first: RedisServer) {
   let server = first;
   let losesAnswer = false;

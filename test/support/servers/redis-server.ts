@@ -14,7 +14,7 @@ declare module 'vitest' {
   }
 }
 
-/** A real Redis for all contract tests: `REDIS_URL`, or a server of our own. */
+/** Provides a real Redis for all contract tests: `REDIS_URL`, or a newly started server. */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
   const url = process.env.REDIS_URL || urlIfMissing('redis');
   if (url) {
@@ -35,24 +35,24 @@ export const startRedisServer = (...args: string[]): Promise<RedisServer> =>
 export const startValkeyServer = (): Promise<RedisServer> => startRedisProcess('valkey-server');
 
 /**
- * What a client must trust of a server with TLS: made once, valid until 2124, for `localhost` and
- * 127.0.0.1.
+ * The CA certificate of the TLS test server. It was generated once, is valid until 2124, and covers
+ * `localhost` and 127.0.0.1.
  */
 export const testAuthority = readFileSync(pemOf('ca'));
 /**
- * Trusted of a server whose certificate says 127.0.0.1 in its subject alone, as those of
- * Memorystore say their address.
+ * The CA certificate for a server whose certificate has 127.0.0.1 only in its subject.
+ * Memorystore's certificates state their address in the same way.
  */
 export const addressAuthority = readFileSync(pemOf('address'));
 /**
- * Trusted of a server whose certificate says `localhost` and no address, as that of a cluster
- * behind one name.
+ * The CA certificate for a server whose certificate has `localhost` but no IP address, like a
+ * cluster behind one host name.
  */
 export const nameAuthority = readFileSync(pemOf('named'));
 
 type Certificate = 'server' | 'address' | 'named';
 
-/** A server that takes TLS alone, and one user with a password. */
+/** Starts a server that accepts only TLS, and has one user with a password. */
 export async function startSecureRedisServer(
   user: string,
   password: string,

@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, onTestFailed, vi } from 'vitest';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
 import { connect } from '../../../src/connect/connect.ts';
-// Loaded with the file, and not in the time of its first test.
+// Imported here so that its load time does not count against the first test.
 import '@google-cloud/tasks';
 import type { Time } from '../../../src/emulator/core/time.ts';
 import { type Emulator, type EmulatorOptions, startEmulator } from '../../../src/entry/emulator.ts';
@@ -24,14 +24,14 @@ import { hangMs } from '../time/until.ts';
 const shortestTimeoutMs = 6_000;
 
 /**
- * One emulator for the tests of a file, each of which has a project of its own, and on Postgres a
- * schema of its own; what a test connects is closed after it.
+ * Shares one emulator among the tests of a file. Each test has its own project and, on Postgres,
+ * its own schema. A test's connections are closed after the test.
  */
 export function connections<T extends Time = Time>(options: EmulatorOptions & { time?: T } = {}) {
   let emulator: Emulator<T>;
   let projectId = newProjectId();
   const open: Toolkit[] = [];
-  /** These were given a client, which another connection may own and end when it closes. */
+  /** Connections that were given a client. Another connection may own that client and close it. */
   const borrowers: Toolkit[] = [];
   beforeAll(async () => {
     emulator = await startEmulator({ faults: { seed: 1, rules: [] }, ...options });
@@ -75,8 +75,8 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
       ...databaseEnvironment(projectId),
     }),
     /**
-     * Of this test's project alone: an earlier test leaves a duplicate behind that came while its
-     * connection closed.
+     * The backlog of a subscription in this test's project. Other projects are excluded, because an
+     * earlier test can leave a duplicate that arrived while its connection was closing.
      */
     backlog: (subscription: string) =>
       emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${subscription}`),
@@ -88,9 +88,9 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     /** The tasks of this test's project. */
     tasks: () =>
       emulator.tasks.pending().filter(({ name }) => name.startsWith(`projects/${projectId}/`)),
-    /** Another process of the same project. */
+    /** Opens another connection to the current project, like a second process. */
     connected,
-    /** The first of a project. */
+    /** Switches to a new project and opens its first connection. */
     connectedAnew: anew(connected),
     /**
      * The same with the Cloud Tasks queue `ptk`. On Firestore an emulator gives every connection
@@ -117,7 +117,7 @@ export async function createSubscription(
   await pubsub.createSubscription(topic, name);
 }
 
-/** What the toolkit logged tells why a test failed. */
+/** A logger that prints the toolkit's log only if the test fails. */
 function shownOnFailure(): Log {
   const lines: string[] = [];
   const at = (level: string) => (fields: object, text: string) =>
@@ -126,7 +126,7 @@ function shownOnFailure(): Log {
   return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
 }
 
-/** What a handler was given, as text. */
+/** A handler that records the text of each message. */
 export function recorder() {
   const got: string[] = [];
   return {

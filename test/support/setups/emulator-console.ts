@@ -47,20 +47,20 @@ export const shippedIndexes: IndexDefinitions = checkIndexes(
 export const minute = 60_000;
 export const noon = Date.parse('2026-01-01T12:00:00Z');
 
-/** What the console reads of a Redis without a key prefix. */
+/** The console's data sources for a Redis without a key prefix. */
 export const redisSources = (client: RedisClient) => ({
   records: redisRecordStore<DedupRecord>(client, 'ptk:dedup:'),
   duplicatesIn: duplicatesInRedis(client, '').read,
 });
 
 /**
- * One emulator for a test file, or for the test that calls it; `open` gives an empty database with
- * everybody who works on it.
+ * Starts one emulator for the test file, or for the calling test. `open` returns an empty database
+ * with the publishers, consumers and commands that use it.
  */
 export async function consoleWorlds(indexes = shippedIndexes) {
   const time = manualTime(noon);
   const emulator = await startEmulator({ time, firestore: { indexes } });
-  // Only a test lets time pass, and what waits for an answer waits in real time.
+  // Only the test advances the wall clock, but timers run in real time.
   const system = { ...patientSystem, clock: { ...patientSystem.clock, nowMs: () => time.nowMs() } };
   const clients: ReturnType<typeof firestoreClient>[] = [];
   const stores: StoreUnderTest[] = [];
@@ -110,8 +110,8 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       time,
       deadLetters,
       /**
-       * A process of a consumer, `fifo(dedup(handle))`: it is given what was published under the
-       * keys, in their order.
+       * Creates a consumer process, `fifo(dedup(handle))`. Its `deliver` passes it the published
+       * messages with the given keys, in that order.
        */
       consumer(
         consumer: string,
@@ -148,7 +148,7 @@ export async function consoleWorlds(indexes = shippedIndexes) {
           deadLetters,
           diagnose: (stream) => diagnoseStream(sources, consumer, stream),
         }),
-      /** Messages under ids; their tasks are made nowhere. */
+      /** A client for delayed messages with ids. Its scheduler creates no tasks. */
       delays: (): Delays =>
         createDelays({
           ...shared,
@@ -166,7 +166,7 @@ export async function consoleWorlds(indexes = shippedIndexes) {
             stateOf: async () => 'running',
           },
         }),
-      /** What a page reads; it must tell what it costs. */
+      /** Runs a page's read function. On Firestore, checks that it reports its true read count. */
       async read<Given extends readonly unknown[], A extends ReadResult>(
         of: (sources: Sources, ...given: Given) => Promise<A>,
         ...given: Given

@@ -30,7 +30,7 @@ export const draft = (key: string, more: Partial<SequencedDraft> = {}): Sequence
   ...more,
 });
 
-/** The numbers from 1 to the last. */
+/** The integers from 1 to `last`. */
 export const upTo = (last: number): number[] =>
   Array.from({ length: last }, (_, index) => index + 1);
 

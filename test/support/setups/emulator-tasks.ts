@@ -26,8 +26,8 @@ export type Received = {
 };
 
 /**
- * An App Engine app that writes down what it is sent and answers 200, or what `answers` holds for
- * the path.
+ * Starts a fake App Engine app that records its requests. The app responds with 200 unless
+ * `answers` has a handler for the path.
  */
 export async function startApp(time: ManualTime) {
   const received: Received[] = [];
@@ -92,7 +92,7 @@ export type TasksStackOptions = {
   readonly withoutApp?: boolean;
 };
 
-/** The emulator on manual time, an App Engine app and the real client. */
+/** Starts the emulator with a manual clock, a fake App Engine app and the real client. */
 export async function startTasksStack({
   startAtMs,
   journal = noJournal,
@@ -153,7 +153,7 @@ export async function startTasksStack({
   };
 }
 
-/** The gRPC code that a call is refused with; OK when it is not. */
+/** The name of the gRPC status with which a call fails, or `OK` if the call succeeds. */
 export async function codeOf(call: Promise<unknown>): Promise<string | undefined> {
   try {
     await call;

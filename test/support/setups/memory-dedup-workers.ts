@@ -1,6 +1,6 @@
 /**
- * Real: `createDedup`, one for each worker. In memory: their store. A test moves their clock;
- * nothing is started.
+ * Real: one `createDedup` per worker. In memory: the shared store. The test advances the clock, and
+ * no server is started.
  */
 
 import { createDedup } from '../../../src/low-level/dedup.ts';
@@ -15,7 +15,7 @@ import { manualSystem } from '../time/manual-system.ts';
 
 export const context = () => ({ signal: new AbortController().signal });
 
-/** A handler that counts its runs and answers, or throws, what it is given. */
+/** A handler that counts its runs and returns `answer`, or throws it if it is an error. */
 export const counting = (answer: unknown = undefined) => {
   const handler = Object.assign(
     async () => {
@@ -28,7 +28,7 @@ export const counting = (answer: unknown = undefined) => {
   return handler satisfies Handler;
 };
 
-/** Numbers as they were counted, each as `name {attributes}`. */
+/** A meter that keeps counter totals, keyed by the metric's name and attribute values. */
 export function keptMeter(): Meter & { readonly counts: Map<string, number> } {
   const counts = new Map<string, number>();
   return {
@@ -42,8 +42,8 @@ export function keptMeter(): Meter & { readonly counts: Map<string, number> } {
 }
 
 /**
- * Workers over one memory store and one manual clock; each has its own memory of what is running,
- * as a process has.
+ * Workers that share one in-memory store and one manual clock. Each worker tracks its own running
+ * handlers, like a separate process.
  */
 export function dedupWorkers() {
   const system = manualSystem();

@@ -1,6 +1,6 @@
 /**
- * Real: the delay function, the release, the client and the repair. In memory: topic, queue, ledger
- * and payloads. A test moves their clock; nothing is started.
+ * Real: the delay function, the release, the client and the repair. In memory: the topic, queue,
+ * ledger and payloads. The test advances the clock, and no server is started.
  */
 
 import type {
@@ -24,7 +24,7 @@ import { manualSystem } from '../time/manual-system.ts';
 
 export const queues = ['projects/p/locations/l/queues/q'];
 
-/** `answer`: published, and the caller hears this error. */
+/** Errors to inject. With `answer`, the message is published but the caller gets the error. */
 export type Failure = {
   publish?: Error | undefined;
   answer?: Error | undefined;
@@ -32,7 +32,8 @@ export type Failure = {
 };
 
 /**
- * A queue that keeps one task of a name, as Cloud Tasks does, and remembers the names that it had.
+ * A fake queue that, like Cloud Tasks, accepts each task name only once, even after the task is
+ * gone.
  */
 export function keptTasks(failure: Failure) {
   const tasks = new Map<string, Task>();
@@ -53,7 +54,7 @@ export function keptTasks(failure: Failure) {
   return { tasks, scheduler, state, names: used };
 }
 
-/** Every `everyMs` alone. */
+/** A calendar that supports only `everyMs` recurrences. */
 export const plainCalendar: Calendar = {
   next: (recurrence, afterMs, anchorMs) => {
     if (!('everyMs' in recurrence)) return undefined;
@@ -62,12 +63,10 @@ export const plainCalendar: Calendar = {
   },
 };
 
-/** Messages without an id have no entry in the ledger. */
+/** Options under which messages without an id get no ledger entry. */
 export const unentered = { ledgerAll: false };
 
-/**
- * The delay layer in this process: a final topic, a queue, a ledger, and time that a test moves.
- */
+/** Sets up an in-process delay layer with a final topic, a queue, a ledger and a manual clock. */
 export function setUpDelay(
   given: Partial<DelayParts> = {},
   release: Partial<ReleaseParts> = {},
@@ -120,14 +119,14 @@ export function setUpDelay(
     delays: createDelays({ ...parts, ...client }),
     repair: createRepair(parts),
     releasing,
-    /** Dispatches a task, which is gone after a success. */
+    /** Dispatches a task, and deletes it unless the outcome is `busy`. */
     async release(task: Task | undefined, attempt = 1) {
       if (!task) throw new Error('there is no such task');
       const outcome = await dispatched(task, attempt);
       if (outcome.kind !== 'busy') tasks.delete(`${task.queue}/tasks/${task.id}`);
       return outcome;
     },
-    /** Dispatches a task and keeps it: the answer is lost. */
+    /** Dispatches a task but keeps it in the queue, as if the response were lost. */
     dispatched,
     task: (index: number) => [...tasks.values()][index],
   };

@@ -23,7 +23,7 @@ export const leaseMs = 3_000;
 /** How long `connect` lets a stream wait after this many failed attempts. */
 export const backOffMs = (attempts: number) => 1_000 * 2 ** (attempts - 1);
 
-/** Number n of stream `s`, epoch 100, under key `k<n>`. */
+/** Message n of stream `s`, with epoch 100 and key `k<n>`. */
 export const numbered = (sequence: number, attributes: Record<string, string> = {}): Message =>
   testMessage({
     messageId: `m${sequence}`,
@@ -39,7 +39,8 @@ export const numbered = (sequence: number, attributes: Record<string, string> = 
 export const context = () => ({ signal: new AbortController().signal });
 
 /**
- * The number of each run; `answers` are what its runs do, in their order, before it just returns.
+ * A handler that records the sequence number of each run. Successive runs return or throw the given
+ * `answers`, and later runs return nothing.
  */
 export function recording(...answers: (Error | Verdict)[]): Handler & { readonly runs: number[] } {
   const runs: number[] = [];
@@ -54,17 +55,19 @@ export function recording(...answers: (Error | Verdict)[]): Handler & { readonly
 
 type ProcessParts = Partial<Omit<ConnectFifoParts, 'store'>> & {
   readonly store?: RecordStore<Cursor>;
-  /** What happens to what is to be parked, where it is not just parked. */
+  /** Replaces the store's `park` method. */
   readonly park?: FifoStore['park'];
-  /** What a look at a place finds, where it is not what is there. */
+  /** Overrides the result of the store's `look`. Return `undefined` to use the real result. */
   readonly look?: (
     ...args: Parameters<FifoStore['look']>
   ) => ReturnType<FifoStore['look']> | undefined;
-  /** Nothing of it reaches a store after its first claim. */
+  /** Simulates a crash: after its first claim, the process no longer reaches the store. */
   readonly dies?: boolean;
 };
 
-/** A process that is killed once its handler starts: nothing more of it reaches the store. */
+/**
+ * Simulates a process that is killed once its handler starts: later writes never reach the store.
+ */
 export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
   const silent = silentStore<Cursor>();
   let claims = 0;
@@ -77,7 +80,7 @@ export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
   };
 }
 
-/** A store that parks as it is told to, alone and beside the cursor. */
+/** Makes a store call the given `park`, both for direct parking and with a cursor write. */
 function refusing(store: FifoStore, park = store.park): FifoStore {
   const beside: FifoStore['beside'] = (change) => ({
     ...store.beside(change),
@@ -90,8 +93,8 @@ function refusing(store: FifoStore, park = store.park): FifoStore {
 }
 
 /**
- * One store of cursors, one park and any number of processes, each with a memory of its own;
- * `early` messages are given back unless said.
+ * Creates FIFO processes that share one cursor store and its parked messages, but no in-process
+ * state. By default, early messages are nacked.
  */
 export function fifoProcesses(early: FifoParts['early'] = 'nack') {
   const system = manualSystem();

@@ -9,7 +9,7 @@ import { type ConsoleOptions, consoleHandler } from '../../../src/console/consol
 import type { Log } from '../../../src/shared/core/ports.ts';
 import { databaseOptions } from '../databases/database-under-test.ts';
 
-/** Serves on any free port of loopback until the test is over; resolves to the address. */
+/** Serves on a free loopback port until the test ends, and resolves to the URL. */
 export async function serve(listener: RequestListener): Promise<string> {
   const server = createServer(listener);
   onTestFinished(() => {
@@ -21,7 +21,7 @@ export async function serve(listener: RequestListener): Promise<string> {
   return `http://127.0.0.1:${typeof address === 'object' && address ? address.port : 0}/`;
 }
 
-/** What the console has logged about actions. */
+/** A logger that collects the console's log lines about actions. */
 export function keptActions() {
   const lines: Record<string, unknown>[] = [];
   const keep = (fields: object) => void ('action' in fields && lines.push({ ...fields }));
@@ -34,7 +34,7 @@ export const consoleDatabase = (project: string): ConsoleOptions => ({
   database: databaseOptions(project).database,
 });
 
-/** A console of a project on an emulator. */
+/** Starts a console for a project on an emulator. */
 export async function startConsole(options: ConsoleOptions & { readonly project: string }) {
   const { project, ...own } = options;
   const { lines, log } = keptActions();

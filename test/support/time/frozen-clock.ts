@@ -1,8 +1,8 @@
 import type { Clock } from '../../../src/shared/core/ports.ts';
 
 /**
- * A clock that goes on while the process is frozen: no timer runs meanwhile, and what came in is
- * read before any does.
+ * A clock that simulates a frozen process. `freeze` advances the time without firing timers, so the
+ * process handles pending input before any timer runs.
  */
 export function freezingClock(clock: Clock): Clock & { freeze(forMs: number): void } {
   let frozenMs = 0;

@@ -1,7 +1,7 @@
 import { type ManualTime, manualTime } from '../../../src/emulator/core/time.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
 
-/** Time that a test moves, ids that count, and dice that always fall in the middle. */
+/** A system with a manual clock, sequential ids, and a `random` that always returns 0.5. */
 export function manualSystem(): System & { readonly time: ManualTime } {
   const time = manualTime();
   let ids = 0;
@@ -10,7 +10,7 @@ export function manualSystem(): System & { readonly time: ManualTime } {
 
 export type Gate = { readonly opened: Promise<void>; open(): void };
 
-/** Something that a test lets happen. */
+/** A promise that the test resolves by calling `open`. */
 export function gate(): Gate {
   let open = () => {};
   const opened = new Promise<void>((resolve) => {
@@ -19,7 +19,7 @@ export function gate(): Gate {
   return { opened, open };
 }
 
-/** Lets manual time pass, 10 ms at a turn, until the work is done. */
+/** Advances manual time in steps of 10 ms until the work settles, for at most 5 s. */
 export async function settled<T>(
   { time }: { readonly time: ManualTime },
   work: Promise<T>,

@@ -1,6 +1,6 @@
 import waitFor from 'p-wait-for';
 
-/** Only a hang takes this long, also on a busy machine. */
+/** A timeout that only a hang can reach, even on a busy machine. */
 export const hangMs = 90_000;
 
 /**
