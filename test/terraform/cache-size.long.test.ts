@@ -19,7 +19,10 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
   const server = await startRedisServer();
   const asking = await createClient({ url: server.url }).connect();
   const usedBytes = async () => Number(/used_memory:(\d+)/.exec(await asking.info('memory'))?.[1]);
-  /** By a connection of its own, since a server keeps room for what each has sent lately. */
+  /**
+   * Handles messages on a new connection, because Redis keeps buffers for each connection's recent
+   * requests.
+   */
   const handled = async (from: number, count: number) => {
     const client = await createClient({ url: server.url }).connect();
     const store = redisRecordStore<DedupRecord>(client, 'ptk:dedup:');

@@ -7,12 +7,12 @@ import { treeOfRepository } from './workspace.ts';
 /** One deployment: a root module and its variables. */
 export type Case = {
   readonly name: string;
-  /** Below the tree, with `/`; `.` for its own root. */
+  /** The root module's folder, relative to the tree and with `/` separators; `.` for the top. */
   readonly folder: string;
   readonly variables: Readonly<Record<string, unknown>>;
-  /** What the project held before. */
+  /** The resources that exist in the project before the apply. */
   readonly existing?: readonly Resource[];
-  /** The kind of address of the Cloud SQL instance that its traffic needs. */
+  /** The address type of the Cloud SQL instance that the case's traffic test needs. */
   readonly cloudSql?: 'PRIMARY' | 'PRIVATE';
 };
 
@@ -22,7 +22,7 @@ const existing = (type: string, values: Resource['values']): Resource => ({
   type,
   values: { project: projectId, ...values },
 });
-/** For what does not enable them itself. */
+/** Already enabled APIs, for configurations that do not enable the APIs themselves. */
 export const enabledApis: readonly Resource[] = [
   ...everyApi.map((service) => existing('google_project_service', { service })),
 ];
@@ -36,21 +36,21 @@ export const existingSecret = existing('google_secret_manager_secret', {
   secret_id: existingPostgres.secret,
 });
 
-/** Carries traffic, and shows most of the planted faults. */
+/** Used by traffic tests, and to detect most of the planted faults. */
 export const everyFeatureCase: Case = {
   name: 'every feature',
   folder: '.',
   variables: { project_id: projectId, features: everyFeature },
 };
 
-/** Carries traffic too: dedup with its keys in a Memorystore. */
+/** Dedup with its keys in Memorystore. Traffic tests also use this case. */
 export const redisCase: Case = {
   name: 'redis',
   folder: '.',
   variables: { project_id: projectId, dedup_backend: 'redis' },
 };
 
-/** Carries traffic too: every feature, on an instance that has only a private address. */
+/** Every feature, on an instance that has only a private address. Used by traffic tests. */
 export const postgresCase: Case = {
   name: 'postgres',
   folder: '.',
@@ -73,7 +73,7 @@ export const postgresAndRedisCase: Case = {
   variables: { ...postgresCase.variables, dedup_backend: 'redis', delay: { release: 'function' } },
 };
 
-/** Carries traffic too: the release as a function, with the longest names. */
+/** The release service as a function, with the longest names. Used by traffic tests. */
 export const releaseFunctionCase: Case = {
   name: 'release function',
   folder: '.',
@@ -85,7 +85,7 @@ export const releaseFunctionCase: Case = {
   },
 };
 
-/** Both releases, while the tasks of the other one drain. */
+/** Both kinds of release service, while the tasks of the previous kind drain. */
 const switchingCase = (release: 'function' | 'app_engine'): Case => ({
   name: `switching to ${release}`,
   folder: '.',
@@ -96,7 +96,9 @@ const switchingCase = (release: 'function' | 'app_engine'): Case => ({
   },
 });
 
-/** Tasks that publish by themselves, to a topic of a message's own choice too, and an existing database. */
+/**
+ * Tasks that publish directly to Pub/Sub, with an additional target topic and an existing database.
+ */
 export const handlerLessCase: Case = {
   name: 'handler-less',
   folder: '.',
@@ -118,8 +120,8 @@ export const handlerLessCase: Case = {
 
 const channel = `projects/${projectId}/notificationChannels/17`;
 /**
- * Everything beside what others have: APIs, an application, collections, a topic, and somebody whom
- * alerts tell.
+ * Every feature, in a project that already has APIs, an App Engine application, collections, a
+ * topic and a notification channel.
  */
 export const usedProjectCase: Case = {
   name: 'a project in use',

@@ -4,17 +4,17 @@ import type { Provider } from './provider/server.ts';
 import type { Shown } from './rules/world.ts';
 import { type Outcome, type Terraform, terraformIn } from './terraform.ts';
 
-/** One root module on one provider. Each step resolves to what went wrong, as Terraform says it. */
+/** One root module on one provider. Each step resolves to Terraform's error messages. */
 export type Deployment = {
   readonly terraform: Terraform;
   init(): Promise<readonly string[]>;
   plan(): Promise<readonly string[]>;
-  /** What there would be after an apply; nothing where the plan is refused. */
+  /** The planned state. `shown` is empty if the plan fails. */
   foreseen(): Promise<{ readonly refused: readonly string[]; readonly shown: Shown }>;
   apply(): Promise<readonly string[]>;
   /** What was applied. */
   state(): Promise<Shown & { readonly outputs: Readonly<Record<string, unknown>> }>;
-  /** What another plan would change; nothing where the configuration says what there is. */
+  /** The changes that a new plan would make. Empty if the state matches the configuration. */
   changes(): Promise<readonly string[]>;
   /** Applies the plan of the last call of `changes`. */
   applyChanges(): Promise<readonly string[]>;
@@ -23,7 +23,7 @@ export type Deployment = {
   leftovers(): Promise<readonly string[]>;
 };
 
-/** Of every argument, so that no terminal decides what is printed. */
+/** Flags that make the output independent of the terminal. */
 const plain = ['-no-color', '-input=false'] as const;
 
 const exitCodeOfChanges = 2;
@@ -34,7 +34,7 @@ export function deploymentOf(
   { folder, variables }: Case,
   provider: Pick<Provider, 'env'> & Partial<Pick<Provider, 'cloud'>>,
 ): Deployment {
-  // Variables of the environment need no quoting, and one that the root does not know is ignored.
+  // Environment variables need no quoting, and Terraform ignores those that are not declared.
   const given = Object.fromEntries(
     Object.entries(variables).map(([name, value]) => [
       `TF_VAR_${name}`,
@@ -102,7 +102,7 @@ type PlanJson = Shown & {
   readonly output_changes?: Readonly<Record<string, { readonly actions: readonly string[] }>>;
 };
 
-/** The errors of a run that failed, one for each. */
+/** Splits the output of a failed run into its error messages. */
 export function errorsOf({ code, stdout, stderr }: Outcome): readonly string[] {
   if (code === 0) return [];
   const errors = stderr

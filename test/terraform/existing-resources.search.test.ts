@@ -57,7 +57,8 @@ test('the steps of the README deploy again after a destroy', { timeout }, async 
     '409: my-project-1 already exists',
     '409: projects/my-project-1/databases/pubsub-toolkit already exists',
   ]);
-  // A queue of delayed messages waits for the application, so its own refusal needs one that exists.
+  // A delay queue depends on the App Engine application, so the queue's own error appears only with
+  // an existing application.
   const without = {
     ...features,
     firestore: { create: false },
@@ -80,7 +81,7 @@ test('a Valkey with the former default node type is resized in place, and nothin
     const [cache] = worldOf(await deployment.state()).all('google_memorystore_instance');
     return { ...cache?.values };
   };
-  // The first version had no other type.
+  // The first version supported only this node type.
   const first = withVariables({ ...valkey, cache: { node_type: 'SHARED_CORE_NANO' } });
   expect(await first.apply()).toEqual([]);
   const before = await cacheOf(first);
@@ -89,8 +90,8 @@ test('a Valkey with the former default node type is resized in place, and nothin
     'module.cache[0].google_memorystore_instance.this[0]: update',
   ]);
   expect(await next.apply()).toEqual([]);
-  // With another member beside the node type, but for engine_configs, the service refuses the
-  // update.
+  // The service rejects an update that changes the node type together with any other field except
+  // engine_configs.
   expect(await cacheOf(next)).toEqual({ ...before, node_type: 'STANDARD_SMALL' });
   expect(await next.changes()).toEqual([]);
 });

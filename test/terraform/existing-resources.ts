@@ -5,7 +5,7 @@ import { projectId } from './cases.ts';
 import type { Resource } from './provider/cloud.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 
-/** What a project may hold before the first apply, under the names that ours would have. */
+/** Resources that may exist before the first apply, with the names that the module would use. */
 export const held = {
   database: {
     type: 'google_firestore_database',

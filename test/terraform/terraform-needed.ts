@@ -3,5 +3,5 @@ import { findTerraform } from './terraform.ts';
 
 const terraform = findTerraform();
 
-/** The binary; without one the test that asks for it ends here and counts as not run. */
+/** The path of the Terraform binary. Skips the current test if Terraform is not installed. */
 export const needTerraform = (): string => terraform ?? endNotRun('there is no terraform on PATH');

@@ -2,19 +2,21 @@ import { spawn } from 'node:child_process';
 import { join } from 'node:path';
 import { findProgram } from '../../tools/scripts/servers/find-program.ts';
 
-/** Terraform on this machine, or nothing. */
+/** The path of the Terraform binary, or `undefined` if it is not installed. */
 export const findTerraform = (path?: string): string | undefined => findProgram('terraform', path);
 
 export type Outcome = { readonly code: number; readonly stdout: string; readonly stderr: string };
 
 export type Terraform = {
-  /** Runs a command; its exit code is an answer, as the 2 of `plan -detailed-exitcode`. */
+  /**
+   * Runs a command. A non-zero exit code, such as 2 from `plan -detailed-exitcode`, is returned and
+   * not thrown.
+   */
   run(...args: readonly string[]): Promise<Outcome>;
 };
 
 /**
- * Longest for one command. `test` plans dozens of times, which takes minutes where others
- * use the machine.
+ * The timeout of one command. `test` plans dozens of times, which takes minutes on a busy machine.
  */
 const timeoutMs = 900_000;
 
@@ -28,8 +30,8 @@ export const offlineSettings = {
 };
 
 /**
- * Terraform in a folder, with providers that run already and without registry, settings of the user
- * or a call home.
+ * Runs Terraform in a folder against providers that are already running. Terraform uses no registry
+ * and no user settings, and does not check for updates.
  */
 export function terraformIn(
   binary: string,

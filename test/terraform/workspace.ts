@@ -13,7 +13,7 @@ import { join } from 'node:path';
 const repository = join(import.meta.dirname, '..', '..');
 export const treeOfRepository = join(repository, 'terraform');
 
-/** What whoever deploys from this folder has in it: state, values and where the state is kept. */
+/** A developer's local deployment files: the state, variable values and backend settings. */
 const ofSomebody = /\/(\.terraform|terraform\.tfstate|terraform\.tfvars$|backend\.tf$)/;
 
 export type Edit = { readonly file: string; readonly from: string; readonly to: string };
@@ -33,11 +33,12 @@ const rootModuleSources = ['pipeline', 'verify-cloud'].map((name) => ({
 }));
 
 /**
- * A copy of a tree of HCL beside a `dist/deploy` as `npm run build` makes it; Terraform writes into
- * the folders that it works in. The configurations of the shop, the pipeline and `verify:cloud` are
- * among its examples, as `examples/shop`, `examples/pipeline` and `examples/verify-cloud`.
+ * Copies a tree of HCL, because Terraform writes into its working folders. The copy is next to a
+ * `dist/deploy` like that of `npm run build`. Its examples include the configurations of the shop,
+ * the pipeline and `verify:cloud`, as `examples/shop`, `examples/pipeline` and
+ * `examples/verify-cloud`.
  *
- * @throws Error where a text that is to be replaced is not there
+ * @throws Error if a text to replace is not found
  */
 export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-terraform-'));
@@ -66,8 +67,8 @@ export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
 /**
  * Edits a copy of a tree.
  *
- * @returns what takes the edits back
- * @throws Error where a text that is to be replaced is not there
+ * @returns a function that reverts the edits
+ * @throws Error if a text to replace is not found
  */
 export function plant(root: string, edits: readonly Edit[]): () => void {
   const before = edits.map(
@@ -89,7 +90,7 @@ function replace(root: string, { file, from, to }: Edit): void {
   const path = join(root, file);
   const text = readFileSync(path, 'utf8');
   if (!text.includes(from)) throw new Error(`${file} does not hold ${JSON.stringify(from)}`);
-  // A function, since `$` means something in a text.
+  // A replacer function, because `$` is special in a replacement string.
   const replaced = text.replace(from, () => to);
   writeFileSync(path, replaced);
 }

@@ -22,7 +22,10 @@ export async function lintFindings(root: string): Promise<readonly string[]> {
   ];
 }
 
-/** A tree of its own definitions is looked at; one without takes them from elsewhere. */
+/**
+ * Checks the tree's `firestore.indexes.json` for missing TTLs. A tree without that file takes its
+ * definitions from elsewhere, and is skipped.
+ */
 function collectionsWithoutTtl(root: string): readonly string[] {
   const file = 'firestore.indexes.json';
   if (!existsSync(join(root, file))) return [];
@@ -54,7 +57,7 @@ function undeclaredVariables({ modules, tests, examples }: Tree): readonly strin
       const runs = Object.values((configuration.run ?? {}) as Record<string, unknown>).flatMap(
         blocks,
       );
-      // A run of another module has its variables.
+      // Skip runs that test another module, because they set that module's variables.
       const own = runs.filter((run) => !('module' in run)).flatMap((run) => blocks(run.variables));
       return missing(
         path,
@@ -65,7 +68,7 @@ function undeclaredVariables({ modules, tests, examples }: Tree): readonly strin
   ];
 }
 
-/** `NAME = …` in an object of an expression, or a key of one. */
+/** Matches an upper-case key, `NAME = …`, in an object inside an expression. */
 const given = /(?<![\w."$])([A-Z][A-Z0-9]*_[A-Z0-9_]+|[A-Z]{4,})\s*=(?![=>])/g;
 
 /** The shop's services have variables of their own, which its README lists. */
@@ -95,7 +98,7 @@ function unknownEnvironmentNames({ modules }: Tree): readonly string[] {
   ];
 }
 
-/** Whether a text is the name of a member somewhere, and not only a value. */
+/** Whether the text occurs as an object key at any depth of the value. */
 function isKey(value: unknown, text: string): boolean {
   if (Array.isArray(value)) return value.some((inner) => isKey(inner, text));
   if (value === null || typeof value !== 'object') return false;

@@ -15,11 +15,11 @@ export type LintRule = {
 };
 
 const snakeCase = /^[a-z][a-z0-9_]*$/;
-/** What is applied by itself, and not called by another module. */
+/** Whether a module is a root module, which is applied directly and not called by another. */
 const isRoot = (module: Module, { modules }: Tree): boolean =>
   /^(\.|examples\/[^/]+)$/.test(module.folder) || modules.length === 1;
 const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
-/** Blocks of a file that Terraform and OpenTofu 1.7 both have. */
+/** The top-level block types that both Terraform and OpenTofu 1.7 support. */
 const knownBlocks =
   'terraform provider variable output locals module resource data check moved import removed'.split(
     ' ',
@@ -29,7 +29,7 @@ const every = (module: Module) =>
     textsIn(configuration).map((text) => ({ path, text })),
   );
 
-/** A version range with an end: a later major version may change what a resource means. */
+/** Whether a version range has an upper bound. A later major version may change resources. */
 const isPinned = (range: unknown): boolean => /~>|<|^=?\s*\d/.test(textOf(range));
 
 export const lintRules: readonly LintRule[] = [

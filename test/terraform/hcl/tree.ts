@@ -3,13 +3,13 @@ import { dirname, join, posix } from 'node:path';
 import { parse } from '@cdktf/hcl2json';
 
 /**
- * The content of a block: an attribute's literal, an expression as `"${…}"`, or for each block of a
- * name a list of them.
+ * The content of a block. Each value is a literal, an expression written as `"${…}"`, or a list of
+ * the nested blocks with that name.
  */
 export type Body = { readonly [name: string]: unknown };
 type Labelled = Readonly<Record<string, readonly Body[]>>;
 
-/** One file as hcl2json has it. */
+/** One file as parsed by hcl2json. */
 export type Configuration = {
   readonly terraform?: readonly Body[];
   readonly provider?: Labelled;
@@ -23,7 +23,7 @@ export type Configuration = {
 };
 
 export type File = { readonly path: string; readonly configuration: Configuration };
-/** A folder of `.tf` files: what Terraform calls a module. */
+/** A Terraform module: a folder of `.tf` files. */
 export type Module = { readonly folder: string; readonly files: readonly File[] };
 export type Tree = {
   readonly modules: readonly Module[];
@@ -31,7 +31,7 @@ export type Tree = {
   readonly examples: readonly File[];
 };
 
-/** Every HCL file below a folder; paths are from there, with `/`. */
+/** Parses every HCL file below a folder. Paths are relative to it, with `/` separators. */
 export async function readTree(root: string): Promise<Tree> {
   const paths = readdirSync(root, { recursive: true, encoding: 'utf8' })
     .filter(
@@ -41,7 +41,7 @@ export async function readTree(root: string): Promise<Tree> {
     .sort();
   const files: File[] = [];
   for (const path of paths) {
-    // The parser must see a name that it knows the syntax of.
+    // The parser selects the syntax by the file extension.
     const name = path.endsWith('.tf') ? path : `${path}.tf`;
     files.push({
       path,
@@ -97,7 +97,7 @@ export const labelledIn = (
 export const localsOf = ({ files }: Module): readonly string[] =>
   files.flatMap(({ configuration }) => (configuration.locals ?? []).flatMap(Object.keys));
 
-/** Every text in a value, keys of objects too. */
+/** All strings in a value, including object keys. */
 export function textsIn(value: unknown): readonly string[] {
   if (typeof value === 'string') return [value];
   if (Array.isArray(value)) return value.flatMap(textsIn);
@@ -105,7 +105,7 @@ export function textsIn(value: unknown): readonly string[] {
   return Object.entries(value).flatMap(([name, inner]) => [name, ...textsIn(inner)]);
 }
 
-/** What stands between `${` and its `}` in a text; `$${` begins none. */
+/** The contents of each `${…}` in a string. The escape `$${` starts no expression. */
 export function expressionsIn(text: string): readonly string[] {
   const found: string[] = [];
   for (let at = text.indexOf('${'); at !== -1; at = text.indexOf('${', at + 2)) {
@@ -125,7 +125,7 @@ export function expressionsIn(text: string): readonly string[] {
 
 const parsed = new Map<string, Configuration>();
 
-/** A tree with a planted fault differs from the one before in one file. */
+/** Parses with a cache, because trees with planted faults differ in only one file. */
 async function parsedOnce(name: string, text: string): Promise<Configuration> {
   const configuration = parsed.get(text) ?? ((await parse(name, text)) as Configuration);
   parsed.set(text, configuration);

@@ -6,8 +6,8 @@ const texts = (value: unknown): readonly string[] =>
   Array.isArray(value) ? value.filter((item) => typeof item === 'string') : [];
 
 /**
- * What a run expects to fail, with the folder of the module that it plans: `var.name`,
- * `check.name`, `type.name`.
+ * The `expect_failures` of all test runs (`var.name`, `check.name` or `type.name`), each prefixed
+ * with the folder of the module under test.
  */
 function expectedFailures({ tests }: Tree): readonly string[] {
   return tests.flatMap(({ configuration }) =>
@@ -23,7 +23,7 @@ function expectedFailures({ tests }: Tree): readonly string[] {
   );
 }
 
-/** What can refuse an input, and by how many conditions. */
+/** The parts of a module that can reject an input, each with its number of conditions. */
 function refusing(
   module: Module,
 ): readonly { readonly name: string; readonly path: string; readonly conditions: number }[] {
@@ -51,8 +51,8 @@ function refusing(
 }
 
 /**
- * What has more conditions than there are runs of the tests that expect it to fail. A tree without
- * tests is of no interest.
+ * Reports each validated item that has more conditions than test runs that expect it to fail. A
+ * tree without tests is skipped.
  */
 export function untested(tree: Tree): readonly string[] {
   if (tree.tests.length === 0) return [];
@@ -67,7 +67,7 @@ export function untested(tree: Tree): readonly string[] {
   );
 }
 
-/** Validations whose message leaves open which variable it is about. */
+/** Reports validations whose error message does not name their variable. */
 export const nameless = ({ modules }: Tree): readonly string[] =>
   modules.flatMap((module) =>
     labelledIn(module, 'variable').flatMap(({ name, path, body }) =>

@@ -3,7 +3,7 @@ import { credentials } from '@grpc/grpc-js';
 import type { Emulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 
-/** Google's own clients, on an emulator. */
+/** Connects Google's clients to an emulator. */
 export function connectClients(
   { pubsub, tasks }: Pick<Emulator, 'pubsub' | 'tasks'>,
   projectId: string,
@@ -30,7 +30,7 @@ export function connectClients(
 
 export type Clients = ReturnType<typeof connectClients>;
 
-/** `"1.5s"` of Terraform as the APIs take it; nothing where there is none. */
+/** Converts a Terraform duration such as `"1.5s"` to the API's format; `undefined` if unset. */
 export function duration(value: unknown): { seconds: number; nanos: number } | undefined {
   if (typeof value !== 'string' || value === '') return undefined;
   const seconds = Number(value.slice(0, -1));

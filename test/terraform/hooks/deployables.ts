@@ -38,9 +38,9 @@ export type DeployablesParts = {
     | undefined;
   /** Runs before a function is created or updated. An error fails that change. */
   readonly beforeFunction?: (() => void) | undefined;
-  /** Where the emulator calls App Engine. */
+  /** The port on which the emulator calls App Engine. */
   readonly appEnginePort: number;
-  /** Each line of JSON that a deployable logs. */
+  /** Called with each JSON line that a deployable logs. */
   readonly onLog?: (entry: Readonly<Record<string, unknown>>, resource: string) => void;
 };
 
@@ -48,14 +48,14 @@ export type Deployables = {
   readonly hooks: Hooks;
   /** Ends a function or service as `kill -9` does, and starts it again. */
   restart(name: string): Promise<void>;
-  /** Ends what no destroy has ended. */
+  /** Stops the deployables that `terraform destroy` has not stopped. */
   stop(): Promise<void>;
 };
 
 /**
- * Each begins when the one before it has ended, well or not. A deployable gives its database five
- * seconds, in which it loads the client too: all at once on a busy machine would take longer for
- * the loading alone.
+ * Returns a function that runs tasks one at a time, even after a failure. A deployable allows five
+ * seconds to load its client and reach its database. On a busy machine, simultaneous starts would
+ * spend longer than that on loading alone.
  */
 export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
@@ -193,7 +193,7 @@ export function createDeployables({
     );
     const script = /^node (\S+)$/.exec(shell)?.[1];
     if (!script) throw new Error(`App Engine is to run "${shell}", which is not node FILE`);
-    // App Engine itself tells an app its project and service.
+    // App Engine sets the project and service variables automatically.
     const ofPlatform = {
       GOOGLE_CLOUD_PROJECT: text(values.project),
       GAE_SERVICE: text(values.service),
@@ -272,8 +272,8 @@ function functionEnvironment(values: Values, cloud: Cloud, mounts: string): Reco
 }
 
 /**
- * The files of a volume, which lie below `mounts`: nothing here may write where a container has
- * them.
+ * Writes the files of a secret volume below `mounts`, because tests must not write to the
+ * container's real mount paths.
  */
 function mounted(
   { mount_path, secret, versions }: Values,

@@ -5,7 +5,7 @@ import type { Identity } from '../../../src/emulator/core/oidc.ts';
 
 export type Front = {
   readonly url: string;
-  /** Requests by what became of them: `passed`, or why one was refused. */
+  /** Request counts by outcome: `passed`, or the reason for the rejection. */
   readonly counts: ReadonlyMap<string, number>;
   /** The accounts whose requests have passed. */
   readonly callers: ReadonlySet<string>;
@@ -14,7 +14,7 @@ export type Front = {
 
 export type FrontParts = {
   readonly identity: Identity;
-  /** Whether a service account may call this service: whether somebody granted it `run.invoker`. */
+  /** Whether a service account has `run.invoker` on this service. */
   readonly mayInvoke: (email: string) => boolean;
   /** Where the service listens. */
   readonly target: () => string;
@@ -26,7 +26,7 @@ export type FrontParts = {
 export const gcloudAudience = 'gcloud';
 
 const issuers = ['https://accounts.google.com'];
-/** Belong to one connection. */
+/** Connection-specific headers, which a proxy does not forward. */
 const notPassedOn = new Set([
   'connection',
   'keep-alive',
@@ -36,8 +36,9 @@ const notPassedOn = new Set([
 ]);
 
 /**
- * What stands in front of a service on Cloud Run that takes no anonymous calls: a request goes
- * through with a token of Google's, made for this URL, of an account that may invoke the service.
+ * Simulates Cloud Run's front end for a service that requires authentication. A request is
+ * forwarded only if it has a Google ID token for this URL, from an account that may invoke the
+ * service.
  */
 export async function startFront({
   identity,

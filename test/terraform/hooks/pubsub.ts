@@ -7,7 +7,7 @@ const labelsOf = ({ labels }: Values): Record<string, string> =>
     Object.entries(isObject(labels) ? labels : {}).map(([name, value]) => [name, text(value)]),
   );
 
-/** What cannot be absent from an update: all that may change. */
+/** Builds a topic with every mutable field set, because an update needs all of them. */
 const topicOf = (values: Values) => ({
   name: text(values.id),
   labels: labelsOf(values),
@@ -62,7 +62,7 @@ function subscriptionOf(values: Values) {
         maximumBackoff: duration(retries.maximum_backoff) ?? { seconds: 600 },
       },
     }),
-    // An empty ttl means that it never expires.
+    // An empty ttl means that the subscription never expires.
     ...(expiration && { expirationPolicy: { ttl: duration(expiration.ttl) ?? null } }),
   };
 }
@@ -79,7 +79,7 @@ const changeable = [
   'expiration_policy',
 ];
 
-/** Topics and subscriptions in the emulator, as Terraform describes them. */
+/** Hooks that apply Terraform's topics and subscriptions to the emulator. */
 export const pubsubHooks = ({
   publisher,
   subscriber,
@@ -120,7 +120,7 @@ export const pubsubHooks = ({
 
 const notFound = 5;
 
-/** Whether a GET finds it; any other error is one. */
+/** Whether a GET request finds its resource. Errors other than NOT_FOUND are rethrown. */
 export async function isThere(get: Promise<unknown>): Promise<boolean> {
   try {
     await get;

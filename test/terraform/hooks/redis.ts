@@ -8,13 +8,13 @@ import { text } from '../provider/values.ts';
 
 export type RedisServers = {
   readonly hooks: Hooks;
-  /** Ends what no destroy has ended. */
+  /** Stops the servers that `terraform destroy` has not stopped. */
   stop(): Promise<void>;
 };
 
 /**
- * Memorystore's instances for Redis as real servers: TLS alone, one password, and a certificate
- * that names the address in its subject.
+ * Runs a real Redis server for each Memorystore instance. Each server accepts only TLS, has one
+ * password, and has its address in the certificate's subject.
  */
 export function createRedisServers(): RedisServers {
   const servers = new Map<string, RedisServer>();

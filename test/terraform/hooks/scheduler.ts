@@ -3,10 +3,10 @@ import type { Cloud } from '../provider/cloud.ts';
 import { isObject, objectsOf, text, type Values } from '../provider/values.ts';
 
 /**
- * Calls what a Cloud Scheduler job calls, once, as it would.
+ * Sends the HTTP request of a Cloud Scheduler job once.
  *
- * @param name the job's name, not its full one
- * @throws Error that names the job where there is none, or where it calls nothing by HTTP
+ * @param name the job's short name
+ * @throws Error if the job does not exist or has no HTTP target
  */
 export async function fireJob(
   cloud: Pick<Cloud, 'all'>,

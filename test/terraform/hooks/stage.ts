@@ -14,8 +14,8 @@ import { fireJob } from './scheduler.ts';
 import { tasksHooks } from './tasks.ts';
 
 /**
- * Where Terraform's resources are real: an emulator in production mode, and the deployables that it starts on
- * it, each as its own account.
+ * Runs Terraform's resources locally: an emulator in production mode, and the deployables, each
+ * with its own service account.
  */
 export type Stage = {
   readonly provider: Provider;
@@ -37,14 +37,14 @@ export type Stage = {
   environment(output: unknown, account?: unknown): Promise<Readonly<Record<string, string>>>;
   /** What the deployables have logged, with the name of the function or service. */
   readonly log: readonly (Readonly<Record<string, unknown>> & { readonly resource: string })[];
-  /** Lets a Cloud Scheduler job call once. */
+  /** Runs a Cloud Scheduler job once. */
   fire(job: string): Promise<{ readonly status: number; readonly text: string }>;
   close(): Promise<void>;
 };
 
 export type StageOptions = {
   readonly projectId: string;
-  /** Of the emulator's faults. */
+  /** The seed for the emulator's fault injection. */
   readonly seed: number;
   readonly existing?: readonly Resource[];
   readonly container?: DeployablesParts['container'];

@@ -6,18 +6,18 @@ import { deployedIn } from '../rules/deployables.ts';
 import { lacking, neededAtStart } from '../rules/grants.ts';
 import { createWorld, type Existing, textOf } from '../rules/world.ts';
 
-/** What a cloud has at this moment. */
+/** The current resources of the simulated project. */
 type Held = { all(): readonly Existing[]; outside(): readonly Existing[] };
 
-/** Where `npm run build` leaves each archive, and beside it the folder that it is made of. */
+/** The folder in which `npm run build` puts each archive, next to the archive's source folder. */
 const built = fileURLToPath(new URL('../../../dist/deploy/', import.meta.url));
 
 /**
- * The folder with the code that a deployable is given.
+ * Finds the folder with a deployable's code.
  *
  * @param object `BUCKET/NAME`, or a URL that ends with it
- * @param start how that code is started
- * @throws ApiError where it is the code of something else
+ * @param start the expected `start` script
+ * @throws ApiError if the object is missing or has another `start` script
  */
 export function codeIn(cloud: Held, object: string, start: string): string {
   const archive = cloud
@@ -34,8 +34,8 @@ export function codeIn(cloud: Held, object: string, start: string): string {
 }
 
 /**
- * @throws ApiError where a function could not use what it connects to: in production it would not
- * start
+ * @throws ApiError if a function lacks a role that it needs at startup, since the function would
+ * not start in production
  */
 export function needGrants({ id }: Existing['values'], cloud: Held): void {
   const applied = cloud

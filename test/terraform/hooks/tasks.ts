@@ -28,7 +28,7 @@ function queueOf(values: Values) {
   };
 }
 
-/** Queues in the emulator, as Terraform describes them. */
+/** Hooks that apply Terraform's queues to the emulator. */
 export const tasksHooks = ({ queues }: Pick<Clients, 'queues'>): Hooks => ({
   google_cloud_tasks_queue: {
     async create(values) {

@@ -3,7 +3,7 @@ import type { Planted } from './fault.ts';
 const functionModule = 'modules/functions/main.tf';
 const subscriptionModule = 'modules/subscription/main.tf';
 
-/** Who may do what, and since when. */
+/** Planted faults in IAM grants, enabled APIs and their order of creation. */
 export const accessFaults: readonly Planted[] = [
   {
     kind: 'pushes whose tokens the service agent may not sign',
@@ -133,7 +133,7 @@ export const accessFaults: readonly Planted[] = [
       },
     ],
     foundBy: 'apply',
-    // It depends on the moment whether the provider refuses it.
+    // Timing decides whether the provider rejects the apply or a rule finds the fault.
     says: /403: pubsub\.googleapis\.com has not been used|does not wait for pubsub\.googleapis\.com/,
   },
 ];

@@ -2,7 +2,7 @@ import type { Planted } from './fault.ts';
 
 const observability = 'modules/observability/main.tf';
 
-/** What happens, and nobody is told of. */
+/** Planted faults in alerts. */
 export const alertFaults: readonly Planted[] = [
   {
     kind: 'an alert that names a command which does not run',

@@ -1,8 +1,8 @@
 import type { Planted } from './fault.ts';
 
 /**
- * Other inputs for a deployment in which messages may wait: whoever changes a default changes them
- * for all that leave it out.
+ * Planted input changes that endanger waiting messages in an existing deployment. A changed default
+ * affects every deployment that omits the input.
  */
 export const changeFaults: readonly Planted[] = [
   {

@@ -1,8 +1,6 @@
 import { ApiError, type Cloud } from './cloud.ts';
 
-/**
- * What must be enabled in a project before there can be a resource, by what its type begins with.
- */
+/** The APIs that must be enabled before a resource can be created, by resource type prefix. */
 const needed: Readonly<Record<string, readonly string[]>> = {
   google_app_engine_: ['appengine'],
   google_app_engine_standard_app_version: ['cloudbuild'],

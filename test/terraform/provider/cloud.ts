@@ -1,21 +1,21 @@
 import { type Project, withComputedValues } from './computed-values.ts';
 import { objectsOf, text, unknown, type Values } from './values.ts';
 
-/** An answer of a Google API other than success. */
+/** An error response from a Google API. */
 export class ApiError extends Error {}
 
 export type Resource = { readonly type: string; readonly values: Values };
 
-/** What a project holds. One run of the tests has one; nothing of it is kept. */
+/** The resources of a simulated project. They exist only in memory, for one test run. */
 export type Cloud = {
-  /** As the provider is configured. */
+  /** The project that the provider is configured with. */
   readonly project: Project;
   /** Made by Terraform and not yet deleted. */
   all(type?: string): readonly Resource[];
   find(type: string, id: string): Values | undefined;
   /**
-   * What Terraform does not have: there before, or left behind by a destroy on purpose, as a
-   * database, an application or an API may be.
+   * Resources that Terraform does not manage. They existed beforehand, or a destroy left them on
+   * purpose, as it may leave a database, an application or an API.
    */
   outside(): readonly Resource[];
   /** Records a resource that was created without Terraform. */
@@ -23,23 +23,23 @@ export type Cloud = {
 };
 
 export type WritableCloud = Cloud & {
-  /** @throws ApiError where there is one already, or where what it needs is not there */
+  /** @throws ApiError if the resource already exists, or a resource that it needs is missing */
   create(type: string, values: Values): void;
   /**
-   * What was there before is Terraform's from then on: it was imported.
-   * @throws ApiError where it is not there
+   * Updates a resource. An unmanaged resource becomes managed, as after an import.
+   * @throws ApiError if the resource does not exist
    */
   update(type: string, values: Values): void;
   /**
-   * Whether it is gone; else it stays by its own settings.
-   * @throws ApiError where it is protected
+   * Deletes a resource, or abandons it if its settings say so.
+   * @throws ApiError if the resource is protected against deletion
    */
   remove(type: string, values: Values): 'deleted' | 'abandoned';
 };
 
 /**
- * Created by a PATCH, granted, or, as a version of App Engine, put in the place of one of the same
- * id: there may be one already.
+ * Whether creation succeeds even if the resource exists. This applies to resources created by a
+ * PATCH, to IAM grants, and to App Engine versions, which replace a version with the same id.
  */
 const mayExist = (type: string) =>
   type.endsWith('_iam_member') ||
@@ -49,7 +49,10 @@ const mayExist = (type: string) =>
     'google_app_engine_standard_app_version',
   ].includes(type);
 
-/** What must be there before: type of it, and where its full name or its name stands. */
+/**
+ * The prerequisites of each resource type: the required type, and a function that returns the
+ * required resource's full or short name.
+ */
 const needs: Readonly<
   Record<string, readonly (readonly [type: string, name: (values: Values) => string])[]>
 > = {
@@ -94,17 +97,17 @@ function withImplied(resource: Resource): readonly Resource[] {
   ];
 }
 
-/** A full name or a short one. */
+/** Whether `name` is the full or short name of the resource with this id. */
 const isNamed = (id: string, name: string) => id === name || id.endsWith(`/${name}`);
 
-/** @param existing what the project held before; Terraform may refer to it and import it */
+/** @param existing resources that already exist; Terraform may refer to them or import them */
 export function createCloud(
   project: () => Project,
   existing: readonly Resource[] = [],
 ): WritableCloud {
   const resources = new Map<string, Resource>();
   const outside = new Map<string, Resource>();
-  /** Of queues: a name cannot be used again for days. */
+  /** Deleted queues. Cloud Tasks does not allow a queue name to be reused for days. */
   const tombstones = new Set<string>();
   const keyOf = (type: string, values: Values) => `${type} ${text(values.id)}`;
   function addOutside(type: string, values: Values) {

@@ -5,7 +5,7 @@ export type Project = { readonly id: string; readonly number: string; readonly r
 
 const hash = (...parts: readonly Value[]): string =>
   createHash('sha256').update(JSON.stringify(parts)).digest('hex');
-/** A number as Google gives out, always the same for the same resource. */
+/** A numeric id in Google's style, which is always the same for the same resource. */
 const serial = (...parts: readonly Value[]): string =>
   String(1n + (BigInt(`0x${hash(...parts).slice(0, 16)}`) % 10n ** 18n));
 
@@ -21,7 +21,7 @@ const alsoName = ({ id }: Values): Values => ({ name: id ?? null });
 
 const emailOf = ({ account_id, project }: Values): string =>
   `${text(account_id)}@${text(project)}.iam.gserviceaccount.com`;
-/** Functions and services have such names. */
+/** The host name of a function or a Cloud Run service. */
 const host = (values: Values, { number }: Project): string =>
   `${text(values.name)}-${number}.${text(values.location)}.run.app`;
 const certificate = '-----BEGIN CERTIFICATE-----\nnone\n-----END CERTIFICATE-----';
@@ -37,7 +37,7 @@ const connection = (values: Values, ip_address: string, connection_type: string)
   ],
 });
 
-/** What the service decides about each type: its full name above all. */
+/** The attributes that the service computes for each resource type, mainly the full name. */
 const byType: Readonly<Record<string, Made>> = {
   google_pubsub_topic: named('projects/{project}/topics/{name}'),
   google_pubsub_subscription: named('projects/{project}/subscriptions/{name}', () => ({
@@ -91,7 +91,7 @@ const byType: Readonly<Record<string, Made>> = {
     (values) => ({
       ...alsoName(values),
       state: 'ACTIVE',
-      // No order is promised.
+      // The API guarantees no order, so the reader endpoint comes first here.
       endpoints: [
         {
           connections: [
@@ -206,7 +206,7 @@ function numbered(
   return { id, name: id };
 }
 
-/** The members that name what a grant is about. */
+/** The attributes that identify the resource on which a role is granted. */
 const grantedOn = [
   'topic',
   'subscription',
@@ -234,9 +234,9 @@ const grant = (type: string, values: Values): Values => ({
 });
 
 /**
- * A resource as it stands after apply: nothing is unknown any more.
+ * Returns a resource's values after apply, when no value is unknown.
  *
- * @param decided what a hook says of it, before anything of ours
+ * @param decided values from a hook, which take precedence over the computed values
  */
 export function withComputedValues(
   type: string,
@@ -264,11 +264,11 @@ export function withComputedValues(
     : values;
 }
 
-/** The service leaves out a position of 0, though it was given. */
+/** The service omits a position of 0, even if the configuration sets it. */
 const withoutZeros = (dashboard: string): string =>
   dashboard.replaceAll(/"[xy]Pos":0,|,"[xy]Pos":0(?=\})/g, '');
 
-/** Puts what is given in the place of what is unknown, in nested blocks too. */
+/** Replaces unknown values with the given values, including in nested blocks. */
 function filled(values: Values, given: Values): Values {
   return Object.fromEntries(
     Object.entries(values).map(([name, value]) => [name, filledValue(value, given[name])]),
@@ -283,7 +283,7 @@ function filledValue(value: Value, given: Value | undefined): Value {
   return value.map((element: Value, index) => filledValue(element, given[index]));
 }
 
-/** Nobody decides what is still unknown: it is null. */
+/** Replaces the remaining unknown values with null. */
 function resolved<T extends Value>(value: T): T {
   if (value instanceof Unknown) return null as T;
   if (Array.isArray(value)) return value.map(resolved) as unknown as T;

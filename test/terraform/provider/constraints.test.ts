@@ -3,7 +3,7 @@ import { broken, constraints } from './constraints.ts';
 import { googleSchema } from './schema.ts';
 import { unknown, type Value, type Values } from './values.ts';
 
-/** An object with one value at a path; a block is a list. */
+/** Builds an object with one value at a dotted path. Each nested block is a list. */
 const at = (path: string, value: Value): Values => {
   const [name = '', ...rest] = path.split('.');
   return { [name]: rest.length === 0 ? value : [at(rest.join('.'), value)] };
@@ -11,7 +11,7 @@ const at = (path: string, value: Value): Values => {
 
 const subscription = 'google_pubsub_subscription';
 const queue = 'google_cloud_tasks_queue';
-/** Type, path, what is taken, what is not. */
+/** Each row has a resource type, an attribute path, valid values and invalid values. */
 const limits: readonly (readonly [
   type: string,
   path: string,

@@ -215,9 +215,7 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
   google_network_connectivity_service_connection_policy: { name: resourceName },
 };
 
-/**
- * Every constraint that a configuration breaks, by path. A value that is not yet known breaks none.
- */
+/** Lists the constraints that a configuration violates, by path. Unknown values violate none. */
 export function broken(
   type: string,
   values: Values,

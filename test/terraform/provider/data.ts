@@ -7,7 +7,7 @@ import { objectsOf, text, type Values } from './values.ts';
 
 type Reader = (config: Values, cloud: Cloud) => Values;
 
-/** What a resource of the same name does not tell. */
+/** Data source readers, for values that cannot be computed as for a resource of the same type. */
 const readers: Readonly<Record<string, Reader>> = {
   google_project({ project_id }, { project }) {
     const id = text(project_id) || project.id;
@@ -67,7 +67,7 @@ const readers: Readonly<Record<string, Reader>> = {
   },
 };
 
-/** @throws ApiError where it is not there */
+/** @throws ApiError if the data source finds no resource */
 export function readData(type: string, block: Block, config: Values, cloud: Cloud): Values {
   const { project } = cloud;
   const located = {
@@ -76,7 +76,7 @@ export function readData(type: string, block: Block, config: Values, cloud: Clou
   };
   const { planned } = plan(type, block, null, { ...config, ...located });
   const found = readers[type]?.(config, cloud);
-  // Defaults are for what is made: what is there has its own values.
+  // Defaults apply only to new resources, so the values of an existing resource override them.
   return { ...withComputedValues(type, planned, project, found), ...found, ...given(config) };
 }
 

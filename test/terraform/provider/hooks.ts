@@ -2,16 +2,17 @@ import type { Cloud } from './cloud.ts';
 import type { Values } from './values.ts';
 
 /**
- * Makes the real thing beside what the provider keeps. What it throws is an error of Terraform's
- * apply; attributes that it resolves to are known from then on, as `{ service_config: [{ uri }] }`.
+ * Manages a working counterpart, such as an emulator topic, of a resource that the provider
+ * records. An error thrown by a hook fails the apply. Attributes that a hook returns, such as
+ * `{ service_config: [{ uri }] }`, become known values of the resource.
  */
 export type Hook = {
   create?(values: Values, cloud: Cloud): Promise<Values | undefined>;
-  /** False: it is gone, and Terraform plans to make it again. */
+  /** Whether the resource still exists. If not, Terraform plans to create it again. */
   isThere?(values: Values, cloud: Cloud): Promise<boolean>;
   update?(values: Values, before: Values, cloud: Cloud): Promise<Values | undefined>;
   delete?(values: Values, cloud: Cloud): Promise<void>;
 };
 
-/** By resource type, as `google_pubsub_topic`. */
+/** Hooks by resource type, such as `google_pubsub_topic`. */
 export type Hooks = Readonly<Record<string, Hook>>;

@@ -85,7 +85,7 @@ export function createMethods(
       const answer = await answered('newState', async () =>
         dynamic(block, await applied(typeName, before, planned, cloud, hooks)),
       );
-      // What could not be changed is as it was.
+      // If the change failed, the prior state remains.
       return { newState: priorState, legacyTypeSystem: true, ...answer };
     },
     ImportResourceState: ({ typeName, id }) => {
@@ -126,7 +126,7 @@ async function answered(field: string, make: () => Promise<Dynamic>): Promise<ob
   }
 }
 
-/** Changes what there is; resolves to what has become of it. */
+/** Creates, updates or deletes a resource, and resolves to its new state. */
 async function applied(
   type: string,
   before: Values | null,

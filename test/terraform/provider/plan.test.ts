@@ -150,6 +150,6 @@ test('known and unknown values survive encoding and decoding', () => {
   const values = completed(block, { name: 't', labels: { a: '1' }, id: unknown });
   expect(fromBytes(toBytes(block, values))).toEqual(values);
   expect(fromBytes(toBytes(block, null))).toBeNull();
-  // As Terraform writes it: a map of one member whose value is a fixext 1 of type 0.
+  // Terraform's encoding: a map with one entry whose value is a fixext 1 of type 0.
   expect(fromBytes(Uint8Array.of(0x81, 0xa2, 0x69, 0x64, 0xd4, 0, 0))).toEqual({ id: unknown });
 });

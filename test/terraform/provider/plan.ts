@@ -10,7 +10,7 @@ import {
   type Values,
 } from './values.ts';
 
-/** What replaces a resource when it changes, beside what `names` it. */
+/** The attributes whose change replaces a resource, in addition to those that identify it. */
 const replacing: Readonly<Record<string, readonly string[]>> = {
   google_pubsub_subscription: ['topic', 'enable_message_ordering', 'filter'],
   google_pubsub_topic: ['kms_key_name'],
@@ -48,10 +48,7 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
 };
 const naming = ['name', 'project', 'location'];
 
-/**
- * What the service writes for an attribute that the configuration leaves out, and that is no
- * surprise.
- */
+/** The defaults for omitted attributes, which are already known at plan time. */
 const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
   google_pubsub_subscription: { message_retention_duration: '604800s' },
   google_cloud_scheduler_job: { time_zone: 'Etc/UTC', attempt_deadline: '180s' },
@@ -71,7 +68,7 @@ const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
   google_monitoring_alert_policy: { enabled: true },
 };
 
-/** Follow from others, so that a change of those changes them. */
+/** Maps each derived attribute to its source attribute. A change of the source changes both. */
 const following: Readonly<Record<string, string>> = {
   effective_labels: 'labels',
   terraform_labels: 'labels',
@@ -83,10 +80,10 @@ export type Plan = {
 };
 
 /**
- * What a resource will be, as far as that is known before apply.
+ * Plans a resource's values, as far as they are known before apply.
  *
- * @param prior what it is; null where it is to be made
- * @param proposed the configuration, with what the service had filled in before
+ * @param prior the current state, or null for a new resource
+ * @param proposed the configuration, merged with previously computed values
  */
 export function plan(type: string, block: Block, prior: Values | null, proposed: Values): Plan {
   const filled = withUnknowns(block, prior, {
@@ -119,7 +116,7 @@ const isSettable = (block: Block, name: string): boolean => {
   return attribute ? attribute.required || attribute.optional : block.blocks.has(name);
 };
 
-/** A member that the service fills in is unknown where nothing was there before. */
+/** Marks the unset computed attributes of a new resource or block as unknown. */
 function withUnknowns(block: Block, prior: Values | null, proposed: Values): Values {
   const values: Record<string, Value> = { ...proposed };
   for (const [name, { computed }] of block.attributes) {
@@ -142,8 +139,7 @@ function nestedWithUnknowns(
       ? withUnknowns(block, isObject(prior) ? prior : null, proposed)
       : null;
   const before = objectsOf(prior);
-  // The elements of a set have no places: where there was any, each is taken to have been filled
-  // in.
+  // Set elements have no index. If the prior set had any element, treat all as already computed.
   const priorAt = (index: number) => before[nesting === 'set' ? 0 : index] ?? null;
   return elementsOf(proposed).map((element, index) =>
     isObject(element) ? withUnknowns(block, priorAt(index), element) : element,

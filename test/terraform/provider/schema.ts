@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 
 export type Primitive = 'string' | 'number' | 'bool';
-/** As Terraform writes a type in JSON. */
+/** An attribute type in Terraform's JSON notation. */
 export type AttributeType =
   | Primitive
   | readonly ['list' | 'set' | 'map', Primitive]
@@ -12,8 +12,8 @@ export type Attribute = {
   readonly required: boolean;
   readonly optional: boolean;
   /**
-   * Filled in by the service where the configuration has none; without `optional` it cannot be set
-   * at all.
+   * Whether the service computes the value if the configuration omits it. Without `optional`, the
+   * attribute is read-only.
    */
   readonly computed: boolean;
   readonly sensitive: boolean;
@@ -30,9 +30,9 @@ export type Block = {
 };
 
 /**
- * How `google-schema.json` writes a member: `"string required"`,
- * `{ "block": "list 0..1", "of": … }`, or for a list of objects that only the service fills
- * `{ "computed": "list", "of": … }`.
+ * The format of a member in `google-schema.json`: `"string required"`,
+ * `{ "block": "list 0..1", "of": … }`, or `{ "computed": "list", "of": … }` for a read-only list of
+ * objects.
  */
 type KeptMember =
   | string
@@ -51,12 +51,12 @@ export type Schema = {
   readonly resources: ReadonlyMap<string, Block>;
 };
 
-/** What hashicorp/google 7.0 takes and gives, as far as this project may use it. */
+/** The part of the hashicorp/google 7.0 schema that this project may use. */
 export const googleSchema: Schema = readSchema(
   JSON.parse(readFileSync(new URL('./google-schema.json', import.meta.url), 'utf8')),
 );
 
-/** @throws Error that names the member which is not written as it must be */
+/** @throws Error that names the malformed member */
 export function readSchema({ provider, data, resources }: Kept): Schema {
   const all = (blocks: Readonly<Record<string, KeptBlock>>) =>
     new Map(Object.entries(blocks).map(([type, kept]) => [type, readBlock(kept, type)]));

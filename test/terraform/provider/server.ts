@@ -10,14 +10,14 @@ import { protos } from './wire.ts';
 export type ProviderOptions = {
   readonly hooks?: Hooks;
   /**
-   * What the project holds already:
-   * `{ type: 'google_pubsub_topic', values: { name: 'orders', project: 'p' } }`.
+   * Resources that already exist in the project, for example `{ type: 'google_pubsub_topic',
+   * values: { name: 'orders', project: 'p' } }`.
    */
   readonly existing?: readonly Resource[];
 };
 
 export type Provider = {
-  /** What makes Terraform use this provider for hashicorp/google, in place of downloading one. */
+  /** Environment variables that make Terraform use this provider instead of hashicorp/google. */
   readonly env: Readonly<Record<string, string>>;
   readonly cloud: Cloud;
   close(): Promise<void>;
@@ -27,7 +27,7 @@ const address = 'registry.terraform.io/hashicorp/google';
 export const projectNumber = '123456789012';
 const elsewhere: Project = { id: 'no-project', number: projectNumber, region: 'europe-west1' };
 
-/** A provider of hashicorp/google on loopback; its cloud lives as long as it does. */
+/** Starts a simulated hashicorp/google provider on loopback. Its resources last until it closes. */
 export async function startProvider({
   hooks = {},
   existing = [],

@@ -1,6 +1,6 @@
 import { text, type Value } from './values.ts';
 
-/** What is wrong with a value, or nothing. */
+/** Returns the reason why a value is invalid, or `undefined` if the value is valid. */
 export type Constraint = (value: Value) => string | undefined;
 
 export const numberFrom =
@@ -24,18 +24,19 @@ export const like =
       ? `is "${value}"; it must be ${about}`
       : undefined;
 
-/** What `mock_provider` makes up for an attribute of another resource. */
+/** Matches the random string that `mock_provider` generates for a computed attribute. */
 const madeUp = /^[a-z0-9]{8}$/;
 
 /**
- * What is taken from another resource: under a mock it has no form, and the real provider takes it.
+ * A pattern constraint for a value that comes from another resource. Mock values are accepted,
+ * because they have no format and the real provider accepts them.
  */
 export const takenFrom =
   (pattern: RegExp, about: string): Constraint =>
   (value) =>
     madeUp.test(text(value)) ? undefined : like(pattern, about)(value);
 
-/** Seconds with an `s`, as Google's APIs write durations. */
+/** A range constraint for a duration in Google's format: seconds with the suffix `s`. */
 export const secondsFrom =
   (min: number, max: number): Constraint =>
   (value) => {

@@ -13,7 +13,8 @@ export type Value = null | string | number | boolean | Unknown | readonly Value[
 export type Values = { readonly [name: string]: Value };
 
 /**
- * Terraform writes an unknown value as an extension: 0 with nothing known of it, 12 with something.
+ * Terraform encodes an unknown value as a MessagePack extension: type 0 if nothing is known about
+ * the value, and type 12 if something is.
  */
 const extensionCodec = new ExtensionCodec();
 extensionCodec.register({
@@ -23,7 +24,7 @@ extensionCodec.register({
 });
 extensionCodec.register({ type: 12, encode: () => null, decode: () => unknown });
 
-/** The bytes of an object of this block, or of null. */
+/** Encodes a block's values, or null, as MessagePack. */
 export const toBytes = (block: Block, values: Values | null): Uint8Array =>
   encode(values && completed(block, values), { extensionCodec });
 
@@ -31,8 +32,8 @@ export const fromBytes = (bytes: Uint8Array): Values | null =>
   bytes.length === 0 ? null : (decode(bytes, { extensionCodec }) as Values | null);
 
 /**
- * Every member that the block knows, and no other: Terraform refuses an object with one less or
- * more.
+ * Returns exactly the members that the block's schema declares. Terraform rejects an object with
+ * missing or extra members.
  */
 export function completed(block: Block, values: Values): Values {
   const members: [string, Value][] = [];
@@ -54,7 +55,7 @@ export function completed(block: Block, values: Values): Values {
   return Object.fromEntries(members);
 }
 
-/** Objects that only the service fills have all their members too. */
+/** Adds the missing members to each object of a computed list. */
 function completedValue(type: AttributeType, value: Value): Value {
   const element = typeof type === 'string' ? undefined : type[1];
   if (!Array.isArray(element) || !Array.isArray(value)) return value;
@@ -77,11 +78,11 @@ export const isObject = (value: Value | undefined): value is Values =>
 export const elementsOf = (value: Value | undefined): readonly Value[] =>
   Array.isArray(value) ? value : [];
 
-/** The objects of a nested block, whether there may be one of it or many. */
+/** The objects of a nested block as an array, whether the block is single or repeated. */
 export const objectsOf = (value: Value | undefined): readonly Values[] =>
   (isObject(value) ? [value] : elementsOf(value)).filter((element) => isObject(element));
 
-/** Text of an attribute; empty where it is null or not yet known. */
+/** An attribute as a string, which is empty if the value is null or unknown. */
 export const text = (value: Value | undefined): string =>
   typeof value === 'string' || typeof value === 'number' || typeof value === 'boolean'
     ? String(value)

@@ -4,7 +4,7 @@ import type { Block } from './schema.ts';
 
 const text = readFileSync(new URL('./tfplugin5.proto', import.meta.url), 'utf8');
 
-/** Terraform's protocol, as far as `tfplugin5.proto` has it. */
+/** The part of Terraform's plugin protocol that `tfplugin5.proto` defines. */
 export const protos: protobuf.Root = protobuf.parse(text, new protobuf.Root()).root;
 
 export const schemaMessage = (block: Block): object => ({ version: 0, block: blockMessage(block) });
@@ -20,7 +20,7 @@ function blockMessage({ attributes, blocks }: Block): object {
     blockTypes: [...blocks].map(([typeName, { nesting, min, max, block }]) => ({
       typeName,
       nesting: nesting.toUpperCase(),
-      // A single block is there or not; Terraform counts none.
+      // Terraform expects no item limits for a block with single nesting.
       minItems: nesting === 'single' ? 0 : min,
       maxItems: nesting === 'single' || max === Number.POSITIVE_INFINITY ? 0 : max,
       block: blockMessage(block),

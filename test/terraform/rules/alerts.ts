@@ -9,8 +9,8 @@ import { alignersOf, type Comparison, comparisonsIn, metrics, monitored } from '
 import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts';
 
 /**
- * What an alert, a chart or a metric of ours looks at; the aligner makes one number of the values
- * of a period.
+ * The filter of an alert, a chart or a log-based metric. The aligner reduces the values of a period
+ * to one number.
  */
 type Watched = { readonly address: string; readonly filter: string; readonly aligner?: string };
 
@@ -34,7 +34,7 @@ type Chart = {
   readonly filter: string;
   readonly aggregation: { readonly perSeriesAligner: string };
 };
-/** Everything of that name in a JSON text, however deep. */
+/** Every `timeSeriesFilter` in a JSON text, at any depth. */
 function chartsIn(json: string): readonly Chart[] {
   const found: Chart[] = [];
   JSON.parse(json, (name, value) => {
@@ -67,7 +67,7 @@ const valuesAt = (comparisons: readonly Comparison[], path: string): readonly st
     .filter((one) => one.path === path && one.operator === '=')
     .flatMap(({ values }) => values);
 
-/** Why a filter is about nothing that is deployed. */
+/** Reports a filter that does not refer to a deployed resource. */
 function strangersIn(comparisons: readonly Comparison[], world: World): readonly string[] {
   const [type = 'nothing'] = valuesAt(comparisons, 'resource.type');
   const [label, kind = '', member = ''] = monitored[type] ?? [];
@@ -79,7 +79,7 @@ function strangersIn(comparisons: readonly Comparison[], world: World): readonly
     .map((name) => `there is no ${type} ${name}`);
 }
 
-/** Why there would be no number to compare or to draw. */
+/** Reports a metric, resource type or aligner with which a filter would yield no number. */
 function metricFaults(comparisons: readonly Comparison[], aligner = ''): readonly string[] {
   const [type = 'nothing'] = valuesAt(comparisons, 'metric.type');
   const [resource] = valuesAt(comparisons, 'resource.type');
@@ -93,7 +93,7 @@ function metricFaults(comparisons: readonly Comparison[], aligner = ''): readonl
   ];
 }
 
-/** Lines as a deployable writes them, one of each severity, as Cloud Logging has them. */
+/** The Cloud Logging entries that a deployable writes for a message, one for each severity. */
 function entriesOf(message: string): readonly Fields[] {
   const lines: string[] = [];
   const log = lineLog((line) => lines.push(line), 'debug');
@@ -108,7 +108,10 @@ function entriesOf(message: string): readonly Fields[] {
 const valueAt = (entry: unknown, path: string): unknown =>
   path.split('.').reduce((value, name) => (value as Fields | undefined)?.[name], entry);
 
-/** Why no line of a deployable would be found: not for its words, but for its form. */
+/**
+ * Reports a log filter whose fields match no deployable's log format. Does not check that the
+ * message text is ever logged.
+ */
 function logFaults(comparisons: readonly Comparison[]): readonly string[] {
   const own = comparisons.filter(({ path }) => !path.startsWith('resource.'));
   const entries = own.flatMap(({ values }) => values).flatMap(entriesOf);
@@ -130,7 +133,7 @@ const faultsIn = (watched: readonly Watched[], faults: Faults): readonly string[
     return found.map((fault) => `${one.address}: ${fault}`);
   });
 
-/** Calls of a service, which Google writes down; each is on something by its full name. */
+/** Whether a filter selects audit logs of API calls, which identify resources by full name. */
 const isOfCalls = (comparisons: readonly Comparison[]): boolean =>
   valuesAt(comparisons, 'protoPayload.serviceName').length > 0;
 
@@ -141,12 +144,12 @@ const callsOnStrangers = (comparisons: readonly Comparison[], world: World): rea
     )
     .map((name) => `there is no ${name}`);
 
-/** Why a command that an alert names would not run as it stands there. */
+/** Reports the commands in an alert's text that would not run as written. */
 function commandFaults(text: string): readonly string[] {
   const told = Object.fromEntries(
     [...text.matchAll(/(?<=\s)([A-Z_]+)=(?:'([^']*)')?/g)].map(([, name, value]) => [name, value]),
   );
-  // A secret is read by another command.
+  // The alert's text reads the secret URL with another command, so substitute a valid URL.
   const environment = { ...told, ...('REDIS_URL' in told && { REDIS_URL: 'rediss://10.0.0.1' }) };
   const commands = text.matchAll(/pubsub-toolkit (redrive|dead-letters)([^`\n]*)/g);
   return [...commands].flatMap(([command, name, rest = '']) => {
@@ -172,7 +175,7 @@ function deadLetterAdviceFaults(text: string): readonly string[] {
   return isSound ? [] : ['its advice repeats messages in other subscribers, without a warning'];
 }
 
-/** What may happen to every queue, and how an alert on it shows. */
+/** The conditions that every queue needs an alert for, each with a check for that alert. */
 const queueAlerts = {
   'is paused': (filters: string, queue: Fields) =>
     filters.includes('.PauseQueue"') && filters.includes(`"${textOf(queue.id)}"`),
@@ -183,13 +186,13 @@ const queueAlerts = {
     filters.includes(textOf(queue.name)),
 } as const;
 
-/** As PromQL names what a log metric of ours counts. */
+/** The PromQL name prefix of a log-based metric. */
 const queried = (name: string): string =>
   `logging_googleapis_com:user_${name.replaceAll(/\W/g, '_')}_`;
 
 const inPromql = (type: string): string => type.replace('/', ':').replaceAll(/[./]/g, '_');
 
-/** Whether a query is of a metric that `connect` exports, as those of the library module are. */
+/** Whether a query uses a metric that `connect` exports, as the library module's queries do. */
 const isOfService = (query: string): boolean =>
   Object.keys(ownMetrics).some((name) => query.includes(`${name.replaceAll('.', '_')}{`));
 

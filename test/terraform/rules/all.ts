@@ -20,7 +20,7 @@ const definitions = JSON.parse(
   readFileSync(new URL('../../../terraform/firestore.indexes.json', import.meta.url), 'utf8'),
 ) as Definitions;
 
-/** What must hold of everything that was applied, whatever the variables were. */
+/** The rules that every applied deployment must satisfy, whatever its variables. */
 export const rules: readonly Rule[] = [
   ...deadLetterRules,
   ...subscriptionRules,

@@ -1,7 +1,10 @@
 import { apisOf } from '../provider/apis.ts';
 import { type Applied, hasWaitedFor, type Rule } from './world.ts';
 
-/** The provider of the tests refuses what happens to come too soon; this finds what may. */
+/**
+ * The simulated provider rejects a resource only if it happens to be created before its API is
+ * enabled. These rules find every resource for which that could happen.
+ */
 export const apiRules: readonly Rule[] = [
   {
     name: 'everything waits for the APIs that it needs',

@@ -60,7 +60,7 @@ type Given = {
   readonly ca?: string;
   readonly service?: Fields;
 };
-/** What is found where a function keeps its keys in a cache. */
+/** The findings for a function that stores its keys in a cache. */
 function found({
   cache = redis,
   url: given = url,

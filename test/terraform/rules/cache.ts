@@ -3,12 +3,12 @@ import { blockOf, type Fields, type Rule, textOf, type World } from './world.ts'
 
 type Cache = {
   readonly address: string;
-  /** As it stands in a URL. */
+  /** The host and port, as written in a URL. */
   readonly host: string;
-  /** Empty where it asks for none. */
+  /** Empty if the cache requires no password. */
   readonly password: string;
   readonly isEncrypted: boolean;
-  /** Of the authorities that sign its certificate. */
+  /** The CA certificates that sign the server's certificate. */
   readonly certificates: readonly string[];
   readonly configs: Fields;
 };
@@ -28,7 +28,7 @@ function cachesIn(world: World): readonly Cache[] {
     const connections = listOf(blockOf(values, 'endpoints')?.connections).map((connection) =>
       blockOf(connection, 'psc_auto_connection'),
     );
-    // The other one only reads.
+    // The other endpoint is read-only.
     const primary = connections.find(
       (connection) => connection?.connection_type === 'CONNECTION_TYPE_PRIMARY',
     );

@@ -8,9 +8,9 @@ import {
   type World,
 } from './world.ts';
 
-/** The account by which Pub/Sub itself forwards and acks. */
+/** Pub/Sub's service agent, which forwards dead letters and acks the originals. */
 const agent = /^serviceAccount:service-\d+@gcp-sa-pubsub\.iam\.gserviceaccount\.com$/;
-/** What stays in a dead-letter topic shorter is gone before somebody has looked. */
+/** With a shorter retention, dead letters may expire before anyone inspects them. */
 const leastKeptSeconds = 7 * 86_400;
 
 const withDeadLetters = (world: World) =>
@@ -30,7 +30,7 @@ const grantsAgent = (
       isSame(textOf(values[on]), name) && values.role === role && agent.test(textOf(values.member)),
   );
 
-/** The topics to which Pub/Sub forwards what nobody handled. */
+/** The topics to which Pub/Sub forwards dead letters. */
 const deadLetterTopics = (world: World): ReadonlySet<string> =>
   new Set(withDeadLetters(world).map(({ topic }) => topic));
 

@@ -7,14 +7,14 @@ export type Deployed = Applied & {
   readonly kind: Deployable;
   readonly name: string;
   readonly serviceAccount: string;
-  /** Where it takes requests; of an App Engine service nothing. */
+  /** The URL of a function. Empty for an App Engine service. */
   readonly uri: string;
   readonly timeoutSeconds: number;
-  /** With the secrets that are given to it by name. */
+  /** The environment variables, including those whose values come from secrets. */
   readonly environment: Texts;
   /** Secrets that are mounted, by path. */
   readonly files: Texts;
-  /** Ids of all its secrets. */
+  /** The ids of all secrets that the deployable uses. */
   readonly secrets: readonly string[];
 };
 
@@ -22,7 +22,7 @@ const kinds: readonly string[] = ['dedup', 'delay', 'fifo', 'route', 'release'];
 const blocksOf = (fields: Fields | undefined, name: string) =>
   (fields?.[name] ?? []) as readonly Fields[];
 
-/** What a version of a secret holds; empty where there is none. */
+/** The data of a secret version, or an empty string if the version does not exist. */
 const secretIn = (world: World, secret: unknown, version: unknown): string =>
   textOf(
     world
@@ -34,7 +34,7 @@ const secretIn = (world: World, secret: unknown, version: unknown): string =>
       )?.values.secret_data,
   );
 
-/** Our functions, which their entry point tells, and our App Engine services. */
+/** The toolkit's functions, identified by their entry points, and its App Engine services. */
 export function deployedIn(world: World): readonly Deployed[] {
   const functions = world.all('google_cloudfunctions2_function').flatMap((applied): Deployed[] => {
     const { values } = applied;
@@ -80,7 +80,7 @@ export function deployedIn(world: World): readonly Deployed[] {
       serviceAccount: textOf(values.service_account),
       uri: '',
       timeoutSeconds: 600,
-      // App Engine itself tells an app its project.
+      // App Engine sets this variable automatically.
       environment: {
         GOOGLE_CLOUD_PROJECT: textOf(values.project),
         ...((values.env_variables ?? {}) as Texts),
@@ -92,7 +92,7 @@ export function deployedIn(world: World): readonly Deployed[] {
   return [...functions, ...services];
 }
 
-/** Whether tasks call it, and not a subscription. */
+/** Whether the deployable is a release service, which tasks call instead of a subscription. */
 export const isRelease = ({ kind }: Deployed): boolean =>
   kind === 'appengine' || kind === 'release';
 

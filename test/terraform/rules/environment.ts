@@ -7,7 +7,7 @@ import { outboxOptions } from '../../../src/shared/outbox/options.ts';
 import { type Deployable, deployedIn } from './deployables.ts';
 import type { Rule } from './world.ts';
 
-/** The numbers that each deployable reads. */
+/** The numeric options that each deployable reads. */
 export const optionsOf: Readonly<Record<Deployable, readonly OptionTable[]>> = {
   dedup: [dedupOptions],
   fifo: [fifoOptions, dedupOptions, outboxOptions],
@@ -19,7 +19,7 @@ export const optionsOf: Readonly<Record<Deployable, readonly OptionTable[]>> = {
 
 const namesIn = (table: OptionTable): readonly string[] =>
   Object.values(table).map(({ env }) => env);
-/** Every name that some deployable reads. */
+/** Every environment variable that some deployable reads. */
 export const declaredNames: ReadonlySet<string> = new Set([
   ...Object.keys(settings),
   ...Object.values(optionsOf).flat().flatMap(namesIn),

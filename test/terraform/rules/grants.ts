@@ -16,8 +16,8 @@ import {
 export type Need = { readonly role: string; readonly on: string };
 
 /**
- * The grants of each role, and which member names what they are on. All other roles are granted on
- * the project.
+ * For each role, the resource type of its grant and the attribute that names the target. All other
+ * roles are granted on the project.
  */
 const placeOf: Readonly<Record<string, readonly [type: string, on: string]>> = {
   'roles/cloudtasks.enqueuer': ['google_cloud_tasks_queue_iam_member', 'name'],
@@ -30,7 +30,7 @@ const placeOf: Readonly<Record<string, readonly [type: string, on: string]>> = {
   'roles/secretmanager.secretAccessor': ['google_secret_manager_secret_iam_member', 'secret_id'],
 };
 
-/** Whether a grant on the project that has a condition is one on this resource too. */
+/** Whether the condition of a project-level grant covers this resource. */
 function includes(condition: Fields | undefined, resource: string): boolean {
   if (!condition) return true;
   const [, how, name = ''] =
@@ -38,7 +38,7 @@ function includes(condition: Fields | undefined, resource: string): boolean {
   return how === ' == ' ? resource === name : how !== undefined && resource.startsWith(name);
 }
 
-/** What gives an account a role on a resource. */
+/** Finds the grant that gives an account a role on a resource. */
 export function grantOf(world: World, { role, on }: Need, email: string): Applied | undefined {
   const [type, member] = placeOf[role] ?? ['google_project_iam_member'];
   return world
@@ -49,7 +49,7 @@ export function grantOf(world: World, { role, on }: Need, email: string): Applie
     );
 }
 
-/** By which role a deployable uses what it is told of. */
+/** The role that a deployable needs on each type of resource that its settings name. */
 const roleOn: Readonly<Record<string, string>> = {
   google_cloud_tasks_queue: 'roles/cloudtasks.enqueuer',
   google_firestore_database: 'roles/datastore.user',
@@ -57,10 +57,10 @@ const roleOn: Readonly<Record<string, string>> = {
   google_pubsub_topic: 'roles/pubsub.publisher',
   google_service_account: 'roles/iam.serviceAccountUser',
 };
-/** Its subscription, and the dead letters of that, are made when the function is there. */
+/** A function's subscription and dead-letter topic are created after the function. */
 const madeLater = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
 
-/** Only the calls of these are taken, which needs no role. */
+/** A deployable only accepts calls from draining queues, so it needs no role on them. */
 const callers = 'DRAINING_QUEUES';
 
 function neededFor({ environment }: Deployed, told: readonly NamedResource[]): readonly Need[] {
@@ -82,7 +82,7 @@ function neededForPostgres({ environment }: Deployed): readonly Need[] {
   ];
 }
 
-/** What a deployable uses as it starts, or when the first message comes. */
+/** The roles that a deployable needs at startup or for its first message. */
 export function neededAtStart(deployed: Deployed): readonly Need[] {
   const { kind, environment, secrets } = deployed;
   const told = resourcesNamedBy(deployed).filter(
@@ -99,7 +99,7 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
     ...neededFor(deployed, told),
     ...neededForPostgres(deployed),
     ...secrets.map((on) => ({ role: 'roles/secretmanager.secretAccessor', on })),
-    // The function also takes away what was replaced.
+    // The delay function also deletes the tasks of replaced messages.
     ...(kind === 'delay'
       ? queues.map(({ name }) => ({ role: 'roles/cloudtasks.taskDeleter', on: name }))
       : []),
@@ -111,7 +111,7 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
 
 function neededLater(world: World, deployed: Deployed): readonly Need[] {
   const told = resourcesNamedBy(deployed).filter(({ variable }) => madeLater.includes(variable));
-  // The delay function asks which topic a message comes from.
+  // The delay function reads its subscription to find the topic that a message came from.
   const asked = deployed.kind === 'delay' ? pushedTo(world, deployed) : [];
   return [
     ...neededFor(deployed, told),

@@ -15,7 +15,7 @@ const asRelease: Applied = {
 const handlerLess: Changes = {
   ...withEnvironment('delay', { DELAY_MODE: 'handler-less', RELEASE_ACCOUNT: release }),
   'google_app_engine_standard_app_version.release': null,
-  // Seeing App Engine is for tasks that call it.
+  // Only tasks that call App Engine need the App Engine viewer role.
   'google_project_iam_member.enqueuer': null,
 };
 

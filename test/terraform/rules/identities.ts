@@ -2,14 +2,11 @@ import { deployedIn, isRelease, pushedTo } from './deployables.ts';
 import { grantOf } from './grants.ts';
 import { blockOf, hasWaitedFor, type Rule, textOf } from './world.ts';
 
-/** Have something finer than the project, so a grant on the project is too much. */
+/** Roles that can be granted per resource, so a project-level grant is too broad. */
 const finer = /^roles\/(pubsub|storage|cloudtasks|run|secretmanager|iam|cloudfunctions)\./;
-/** Have nothing finer, and a condition that names the one resource. */
+/** Roles that are granted on the project, with a condition that names a single resource. */
 const conditioned = /^roles\/(datastore|cloudsql)\./;
-/**
- * Buckets that a service makes when it first needs them, so that nothing can be granted on them
- * before.
- */
+/** Buckets that a service creates on first use, so no role can be granted on them in advance. */
 const laterBuckets = /^resource\.name\.startsWith\("projects\/_\/buckets\/gcf-v2-sources-"\)$/;
 
 export const identityRules: readonly Rule[] = [

@@ -1,7 +1,7 @@
 import { type Deployable, deployedIn, ordersStreams } from './deployables.ts';
 import { type Fields, type Rule, textOf, type World } from './world.ts';
 
-/** The content of a `firestore.indexes.json`, as far as Terraform deploys it. */
+/** The parts of `firestore.indexes.json` that Terraform deploys. */
 export type Definitions = {
   readonly indexes: readonly {
     readonly collectionGroup: string;
@@ -20,7 +20,7 @@ const signature = (
 ): string => `${collection}: ${fields.map(([path, order]) => `${path} ${order}`).join(', ')}`;
 
 const ofDelays = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters', 'ptk-services'];
-/** Where each deployable writes records that Firestore itself is to remove. */
+/** The collections in which each deployable writes records that a Firestore TTL must delete. */
 const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services', 'ptk-dead-letters', 'ptk-payloads'],
   route: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
@@ -30,7 +30,10 @@ const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
   release: ofDelays,
 };
 
-/** What a `firestore.indexes.json` lacks, whatever of it a deployment takes. */
+/**
+ * Reports the collections that lack a TTL in `firestore.indexes.json`, whichever features a
+ * deployment uses.
+ */
 export const endlessIn = ({ fieldOverrides }: Definitions): readonly string[] =>
   [...new Set(Object.values(endingCollections).flat())]
     .filter(

@@ -2,8 +2,8 @@ import { deployedIn } from './deployables.ts';
 import { blockOf, type Rule, textOf } from './world.ts';
 
 /**
- * A function reads 32 MB of pushes at a time, however many there are; with these in hand it takes
- * this much.
+ * The memory that a function needs at its limit of 32 MB of push requests in progress. That limit
+ * applies regardless of the number of requests.
  */
 const neededMb = 500;
 const unitMb: Readonly<Record<string, number>> = { M: 1, Mi: 1.05, G: 1_000, Gi: 1_074 };

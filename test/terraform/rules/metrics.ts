@@ -1,13 +1,13 @@
-/** What Google's list of metrics says of one that is built in. */
+/** The properties of a built-in metric, according to Google's list of metrics. */
 export type Metric = {
-  /** The monitored resource that has it. */
+  /** The monitored resource type that reports the metric. */
   readonly resource: string;
   readonly kind: 'GAUGE' | 'DELTA';
   /** A `SHARE` is a number from 0 to 1. */
   readonly value: 'INT64' | 'SHARE' | 'DISTRIBUTION';
 };
 
-/** Those that are of use here. Of each of them more is worse. */
+/** The built-in metrics that this project uses. For each, a higher value is worse. */
 export const metrics: Readonly<Record<string, Metric>> = {
   'appengine.googleapis.com/http/server/response_count': {
     resource: 'gae_app',
@@ -56,7 +56,7 @@ export const metrics: Readonly<Record<string, Metric>> = {
   },
 };
 
-/** What makes one number of the values of a period. */
+/** The aligners that reduce a metric's values in a period to one number. */
 export const alignersOf = ({ kind, value }: Metric): readonly string[] => {
   if (value === 'DISTRIBUTION')
     return [
@@ -70,7 +70,10 @@ export const alignersOf = ({ kind, value }: Metric): readonly string[] => {
     : ['ALIGN_DELTA', 'ALIGN_RATE'];
 };
 
-/** Monitored resources: the label that names one, and where Terraform has that name. */
+/**
+ * For each monitored resource type: the label that identifies a resource, and the Terraform type
+ * and attribute that hold the label's value.
+ */
 export const monitored: Readonly<
   Record<string, readonly [label: string, type: string, member: string]>
 > = {
@@ -83,7 +86,7 @@ export const monitored: Readonly<
     'instance_id',
   ],
   pubsub_subscription: ['subscription_id', 'google_pubsub_subscription', 'name'],
-  // By its full name alone.
+  // This label holds the full resource name, not the short name.
   redis_instance: ['instance_id', 'google_redis_instance', 'id'],
 };
 
@@ -98,8 +101,8 @@ const comparison =
   /([\w.]+) (=|!=|>=|>|<=|<) ("[^"]*"|\("[^"]*"(?: OR "[^"]*")*\)|\w+)(?: AND |$)/y;
 
 /**
- * A filter of Cloud Monitoring or Cloud Logging; nothing where it is written in another way than
- * ours are.
+ * Parses a Cloud Monitoring or Cloud Logging filter. Returns `undefined` for syntax that the
+ * module's filters do not use.
  */
 export function comparisonsIn(filter: string): readonly Comparison[] | undefined {
   const found: Comparison[] = [];

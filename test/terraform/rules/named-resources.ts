@@ -1,7 +1,7 @@
 import { type Deployed, deployedIn, usesFirestore } from './deployables.ts';
 import { blockOf, isSame, type Rule, textOf } from './world.ts';
 
-/** The variables that name something in the project, and its type. */
+/** The environment variables that name a resource, each with the resource's type. */
 const namesOf: Readonly<Record<string, string>> = {
   DEAD_LETTER_TOPIC: 'google_pubsub_topic',
   FINAL_TOPIC: 'google_pubsub_topic',
@@ -21,12 +21,12 @@ export type NamedResource = {
   readonly name: string;
 };
 
-/** Everything that a deployable is told of by name. */
+/** The resources that a deployable's environment variables name. */
 export function resourcesNamedBy(deployed: Deployed): readonly NamedResource[] {
   const defaults = usesFirestore(deployed) ? { FIRESTORE_DATABASE: '(default)' } : {};
   return Object.entries({ ...defaults, ...deployed.environment }).flatMap(([variable, value]) => {
     const type = namesOf[variable];
-    // A sink may be a URL or a module too.
+    // A sink may also be a URL or a module, which names no resource.
     const names = variable === 'SINK' ? (/^topic:(.+)$/.exec(value)?.[1] ?? '') : value;
     return type === undefined
       ? []

@@ -18,8 +18,8 @@ const service = (change: Fields): Changes => ({
 const environment = (variables: Fields) => withEnvironment('fifo', variables);
 
 /**
- * What is changed, and the one finding that must come of it; where there is none, the other side of
- * the limit.
+ * Each case has a change to a valid deployment, and the single finding that it must cause. A case
+ * without a finding tests the valid side of a limit.
  */
 const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   [

@@ -2,7 +2,7 @@ import { declaresNoRelay } from '../../../src/cli/doctor/decide-jobs.ts';
 import { type Deployed, deployedIn, ordersStreams } from './deployables.ts';
 import { type Applied, blockOf, type Rule, secondsOf, textOf } from './world.ts';
 
-/** App Engine calls two regions by other names than the rest of the cloud. */
+/** App Engine's names for two regions differ from the standard region names. */
 const aliases: Readonly<Record<string, string>> = {
   'europe-west': 'europe-west1',
   'us-central': 'us-central1',

@@ -22,7 +22,7 @@ import {
 const day = 86_400;
 const serverDefaultSeconds = { minimum: 10, maximum: 600, retention: 7 * day } as const;
 
-/** What the toolkit itself would be told of the subscription. */
+/** The subscription's settings, in the form in which the toolkit reads them at run time. */
 function factsOf({ values }: Applied, world: World): SubscriptionFacts {
   const retries = blockOf(values, 'retry_policy');
   const deadLetters = blockOf(values, 'dead_letter_policy');
@@ -45,7 +45,7 @@ function factsOf({ values }: Applied, world: World): SubscriptionFacts {
   };
 }
 
-/** How long the letters of a subscription's dead-letter topic are kept, at the most. */
+/** The longest retention among the subscriptions of this subscription's dead-letter topic. */
 function deadLetterSeconds({ values }: Applied, world: World): number {
   const topic = textOf(blockOf(values, 'dead_letter_policy')?.dead_letter_topic);
   const kept = world
@@ -170,7 +170,10 @@ export const subscriptionRules: readonly Rule[] = [
   },
 ];
 
-/** The value in force; one that is refused at the start is told of by another rule. */
+/**
+ * An option's effective value. An out-of-range value yields the default, because another rule
+ * reports it.
+ */
 function inForce(
   { env, min, max, default: otherwise }: NumberOption,
   { environment }: Deployed,

@@ -46,8 +46,8 @@ const job = (path: string): Fields => ({
 });
 
 /**
- * A fifo function, and a delay function with its App Engine service, as they are after apply. Every
- * rule holds.
+ * The applied resources of a fifo function, and of a delay function with its App Engine service.
+ * They satisfy every rule.
  */
 export const validResources = {
   'google_pubsub_topic.orders': {
@@ -276,8 +276,8 @@ export type Address = keyof typeof validResources;
 export type Changes = Readonly<Partial<Record<Address, Fields | null>>>;
 
 /**
- * That world with members changed; a resource of null is not there, and neither is a member of
- * undefined.
+ * The valid deployment with changes. `null` removes a resource, and `undefined` unsets an
+ * attribute.
  */
 export function worldWith(changes: Changes = {}, more: readonly Applied[] = []): World {
   const resources = Object.entries(validResources).flatMap(([address, values]): Applied[] => {
@@ -295,12 +295,12 @@ export function worldWith(changes: Changes = {}, more: readonly Applied[] = []):
   return createWorld([...resources, ...more]);
 }
 
-/** What all rules find in it. */
+/** The findings of all rules for the valid deployment with these changes. */
 export const findingsWith = (changes: Changes, more: readonly Applied[] = []): readonly string[] =>
   rules.flatMap((rule) => rule.findings(worldWith(changes, more)));
 
 type Service = { readonly environment_variables: Fields };
-/** Other environment variables of a function; one of undefined is not set. */
+/** Changes a function's environment variables. `undefined` removes a variable. */
 export function withEnvironment(
   name: 'delay' | 'fifo',
   variables: Fields,

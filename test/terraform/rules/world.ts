@@ -1,23 +1,24 @@
 /**
- * A resource as `terraform show -json` has it after apply: every value is known, blocks are lists.
+ * A resource as `terraform show -json` prints it after apply. Every value is known, and blocks are
+ * lists.
  */
 export type Applied = {
   readonly address: string;
   readonly type: string;
   readonly values: Fields;
-  /** Addresses, without keys, of everything that it waited for; absent where that is not known. */
+  /** The addresses of the resource's dependencies, without instance keys. Absent if unknown. */
   readonly waitedFor?: readonly string[];
 };
 export type Fields = Readonly<Record<string, unknown>>;
-/** What the project holds that this deployment has not made. */
+/** A resource in the project that this deployment did not create. */
 export type Existing = Pick<Applied, 'type' | 'values'>;
 
 /** Everything that was applied. */
 export type World = {
   all(type?: string): readonly Applied[];
-  /** The one of that full name; short names are understood. */
+  /** Finds an applied resource by its full or short name. */
   named(type: string, name: string): Applied | undefined;
-  /** Everything of a type that is in the project, applied or not. */
+  /** All resources of a type in the project, whether applied or pre-existing. */
   there(type: string): readonly Existing[];
 };
 
@@ -26,7 +27,7 @@ type ShownModule = {
   readonly resources?: readonly ShownResource[];
   readonly child_modules?: readonly ShownModule[];
 };
-/** As far as it is read: a state has `values`, a plan `planned_values`. */
+/** The used parts of `terraform show -json`. A state has `values`, and a plan `planned_values`. */
 export type Shown = {
   readonly values?: { readonly root_module?: ShownModule };
   readonly planned_values?: { readonly root_module?: ShownModule };
@@ -71,17 +72,17 @@ const resourcesOf = ({
   ...child_modules.flatMap(resourcesOf),
 ];
 
-/** Whether one resource began only when another was there. */
+/** Whether the first resource depends on the second. True if its dependencies are unknown. */
 export const hasWaitedFor = ({ waitedFor }: Applied, { address }: Applied): boolean =>
   waitedFor === undefined || waitedFor.includes(address.replaceAll(/\[[^\]]*\]/g, ''));
 
-/** Whether two names, full or short, are of one resource. */
+/** Whether two full or short names refer to the same resource. */
 export const isSame = (one: string, other: string): boolean =>
   one === other || one.endsWith(`/${other}`) || other.endsWith(`/${one}`);
 
 export const textOf = (value: unknown): string => (typeof value === 'string' ? value : '');
 
-/** The first block of a name. */
+/** The first nested block with this name. */
 export const blockOf = (fields: Fields | undefined, name: string): Fields | undefined => {
   const blocks = fields?.[name];
   return Array.isArray(blocks) ? (blocks[0] as Fields | undefined) : undefined;

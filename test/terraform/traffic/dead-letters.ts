@@ -6,10 +6,10 @@ import { text } from '../provider/values.ts';
 import type { TrafficEnv } from './messages.ts';
 
 /**
- * Publishes a message that can never be handled to whatever is published to.
+ * Publishes a malformed message to each input topic.
  *
- * @returns for which function it did not end, as the only one, in the subscription that keeps its
- * dead letters
+ * @returns a finding for each function whose dead-letter subscription does not hold exactly that
+ * message
  */
 export async function deadLetters({
   projectId,

@@ -35,8 +35,8 @@ export function openStreams({ projectId, outputs, stage }: TrafficEnv): {
 
 const chaos = 0.5;
 /**
- * On the subscriptions that push, and between a task and its queue; what is behind a sink is left
- * alone, as it is what is compared.
+ * Faults for the push subscriptions and for Cloud Tasks. The subscriptions behind the sinks get no
+ * faults, because the test compares their contents.
  */
 const faultsOf = (subscriptions: readonly string[]): FaultRule[] => [
   ...subscriptions.flatMap((resource): FaultRule[] => [
@@ -46,23 +46,22 @@ const faultsOf = (subscriptions: readonly string[]): FaultRule[] => [
   { kind: 'answer-lost', rpc: 'CloudTasks.CreateTask', probability: 0.1 },
   { kind: 'double-dispatch', probability: 0.1 },
 ];
-/**
- * The scheduler jobs run beside the traffic, each time that this many more messages have arrived.
- */
+/** The scheduler jobs run during the traffic, each time this many more messages have arrived. */
 const messagesPerSchedule = 50;
 /**
- * Only ends a hang. A nacked message waits for the deployment's real backoff, which starts at 10 s.
+ * Only guards against a hang. A nacked message waits for the deployment's real backoff, which
+ * starts at 10 s.
  */
 const timeoutMs = 300_000;
 
 /**
- * Sends the first `count` of the demo's messages, while the broker duplicates and reorders them:
- * numbered ones of many streams, others without a stream, some published twice, some later; where
- * fifo or delay is not deployed, none in a stream or none later.
+ * Sends the first `count` of the demo's messages, while the broker duplicates and reorders them.
+ * They include messages with and without a stream, duplicates and delayed messages. Streams are
+ * used only if fifo is deployed, and delays only if the delay function is.
  *
- * @returns how many there were: each came out behind the dedup function once, those of a stream
- * behind fifo in order, and none too early
- * @throws Error that says what was lost, doubled, out of order or early
+ * @returns the number of messages, after checking that each passed the dedup function once, that
+ * streams left fifo in order, and that no message was early
+ * @throws Error that lists the lost, duplicated, out-of-order and early messages
  */
 export async function traffic(
   { projectId, outputs, stage }: TrafficEnv,
@@ -77,7 +76,7 @@ export async function traffic(
   } = outputs.topics as Record<string, string>;
   const pubsub = new PubSub({ projectId, apiEndpoint: broker.address, emulatorMode: true });
   const store = openStreams({ projectId, outputs, stage });
-  // Without the fifo function nobody relays what a publisher left in its outbox.
+  // Use streams only with the fifo function, because nothing else relays a publisher's outbox.
   const deliveries = readDeliveries(1, chaos, seededRandom(plan.seed))
     .slice(0, count)
     .map((delivery) => ({
@@ -126,7 +125,7 @@ export async function traffic(
       delayed: delayed ?? final,
       plain: final,
     });
-    // What is lost explains a hang better than the timeout does, so it is reported first.
+    // A list of lost messages explains a hang better than the timeout, so it is reported first.
     const hang = await until(
       'all messages have arrived and every copy is acked',
       isOver,
@@ -155,8 +154,8 @@ export async function traffic(
 type Held = ReturnType<Stage['emulator']['pubsub']['messages']>;
 
 /**
- * What came, in the order in which it was published; of a stream alone, as the others go past its
- * order and past dedup.
+ * The received messages in publish order. With `inStreams`, messages without a stream are omitted,
+ * because they bypass ordering and deduplication.
  */
 const effectsOf = (held: Held, inStreams: boolean): Effect[] =>
   held.flatMap(({ message: { attributes, publishTime } }) => {
