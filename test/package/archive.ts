@@ -7,8 +7,8 @@ import { onExit } from '../../tools/scripts/servers/on-exit.ts';
 export const root = dirname(dirname(import.meta.dirname));
 
 /**
- * Google's clients at the two ends of the ranges in package.json, by their names in `node_modules`
- * here.
+ * The newest and oldest supported versions of Google's clients. Each entry maps a package to its
+ * alias in this repository's `node_modules`.
  */
 export const ends = {
   newest: {},
@@ -21,8 +21,8 @@ export const ends = {
 export type End = keyof typeof ends;
 
 /**
- * A project outside of the repository with the packed package, and beside it what npm would
- * install: taken from `node_modules` here, so that no registry is asked.
+ * Creates a project outside the repository with the packed package installed. Its dependencies come
+ * from this repository's `node_modules`, so no registry is contacted.
  */
 export function projectWith(archive: string, end: End, without: readonly string[] = []): string {
   const folder = mkdtempSync(join(tmpdir(), 'installed-'));

@@ -35,7 +35,7 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.kill());
 
-/** What a command prints and with which code it ends. */
+/** Runs a command, and returns its exit code and output. */
 async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
   const own = {
     ...more,
@@ -54,7 +54,10 @@ async function told(line: string, more: Readonly<Record<string, string>> = {}): 
   return `${code}: ${text.replace(/^project .*\n/m, '')}`;
 }
 
-/** A use of each command that `--help` lists; that of `emulator` runs already. */
+/**
+ * One invocation of each command that `--help` lists, with its expected output. The `emulator`
+ * command is already running.
+ */
 const uses: readonly (readonly [string, string])[] = [
   ['emulator env', '0: export PUBSUB_EMULATOR_HOST='],
   ['console --port none', '2: pubsub-toolkit console: --port is "none"'],

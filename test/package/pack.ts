@@ -6,7 +6,7 @@ import { pack, root } from './archive.ts';
 
 declare module 'vitest' {
   export interface ProvidedContext {
-    /** The package as `npm pack` makes it. */
+    /** The path of the archive that `npm pack` created. */
     archive: string;
   }
 }

@@ -8,7 +8,7 @@ import { type End, installed, root } from './installed.ts';
 const programs = join(import.meta.dirname, 'programs');
 const tsc = join(root, 'node_modules/typescript/bin/tsc');
 
-/** What a program of a project prints, or why it ended otherwise. */
+/** Runs Node in a project. Returns the output, with the exit code if the program failed. */
 function run(folder: string, ...args: string[]): string {
   const { status, stdout, stderr } = spawnSync(process.execPath, args, {
     cwd: folder,
@@ -19,7 +19,10 @@ function run(folder: string, ...args: string[]): string {
 
 const tried: readonly End[] = ['newest', 'oldest'];
 
-/** TypeScript's `module` and `moduleResolution`. A search tries both with both ends. */
+/**
+ * TypeScript's `module` and `moduleResolution`. A search tries both settings with both the oldest
+ * and the newest clients.
+ */
 const moduleSettings = { newest: ['nodenext', 'nodenext'], oldest: ['esnext', 'bundler'] };
 
 describe.each(tried)('installed beside the %s of Google’s clients that it allows', (end) => {
@@ -55,7 +58,7 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
         // Each further checker would resolve the clients' types again.
         checkers: 1,
         allowImportingTsExtensions: true,
-        // The oldest clients have declarations that TypeScript 7 finds wrong.
+        // TypeScript 7 reports errors in the declarations of the oldest clients.
         skipLibCheck: end === 'oldest',
       };
       writeFileSync(

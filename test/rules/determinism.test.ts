@@ -3,7 +3,7 @@ import { testFiles } from '../support/runner/tiers.ts';
 import { checks, linesBreaking, type Rule } from './determinism.ts';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
-/** The rules quote what they forbid. */
+/** The test files to check. `test/rules/` is excluded, because it quotes the forbidden code. */
 const files = nonEmpty(
   ourFiles('test').filter((path) => /\.[cm]?[jt]s$/.test(path) && !path.startsWith('test/rules/')),
 );

@@ -37,7 +37,7 @@ export const checks = {
   sleeps: (node, textOf) =>
     (node.type === 'Identifier' &&
       /^(setTimeout|setInterval|waitForTimeout)$/.test(nameOf(node))) ||
-    // In the text of a program that a test starts.
+    // Also find timers in strings, which may hold the source of a program that a test starts.
     (node.type === 'TemplateElement' && /\bset(Timeout|Interval)\(/.test(textOf(node))) ||
     (node.type === 'Literal' && /\bset(Timeout|Interval)\(/.test(textOf(node))) ||
     /^(scheduler|Atomics)\.wait$/.test(calleeOf(node)),
@@ -45,7 +45,7 @@ export const checks = {
   'sleeps by the machine’s clock': (node, textOf, file = '') =>
     (calleeOf(node) === 'system.clock.after' ||
       (calleeOf(node) === 'pause' && textOf(argumentsOf(node)[0]) === 'system.clock')) &&
-    // In other files `system` has a manual clock.
+    // Only an imported `system` has a real clock. In other files, `system` has a manual clock.
     /import \{[^}]*\bsystem\b(?! as)[^}]*\} from '[^']*(core\/time|patient-system)\.ts'/.test(file),
 
   'draws random values without a seed': (node, textOf) =>
@@ -86,7 +86,7 @@ export const checks = {
     (calleeOf(node) === 'Object.assign' && isProcessEnv(argumentsOf(node)[0])) ||
     calleeOf(node) === 'vi.stubEnv',
 
-  // Vitest compares a bare RegExp there as an object without properties, which every value matches.
+  // In toMatchObject, Vitest treats a bare RegExp as an empty object, which matches every value.
   'passes a bare RegExp to toMatchObject, which cannot fail': (node) => {
     const hasRegExp = (value: unknown): boolean => {
       const { type, regex, properties, elements } = (value ?? {}) as Partial<SyntaxNode>;

@@ -8,7 +8,8 @@ const vague = /(^|\/)(utils?|helpers?|common|types|misc)(\/|\.[^/]*$)/;
 const kebabCase = /^[a-z0-9]+(-[a-z0-9]+)*(\.((long|release|search)\.)?test|\.config|\.d)?\.ts$/;
 
 /**
- * Calls by which a test is left out: `test.only(…)`, `describe.skip.each(…)(…)`, `test.skipIf(…)`.
+ * Finds calls that exclude tests, such as `test.only(…)`, `describe.skip.each(…)(…)` and
+ * `test.skipIf(…)`.
  */
 function forbiddenCalls(text: string): string[] {
   return nodesOf(text)

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
-/** Time, chance and settings come in as arguments; these are the machine's own. */
+/** Globals that expose the real time, randomness or settings, which code must take as arguments. */
 const machines = new Set([
   'setTimeout',
   'setInterval',
@@ -15,10 +15,10 @@ const members = new Set(['Date.now', 'Math.random', 'AbortSignal.timeout']);
 const modules = /^(node:)?(timers|timers\/promises|process|os|perf_hooks)$/;
 const chance = /^(random|getRandom)/;
 
-/** What a TypeScript text takes from the machine. */
+/** Lists the uses of the real time, randomness or settings in TypeScript source. */
 function takenFromMachine(text: string): string[] {
   const nodes = nodesOf(text);
-  /** `b` of `a.b` and of `{ b: 1 }` names no global. */
+  /** Property names, such as `b` in `a.b` or `{ b: 1 }`, do not refer to globals. */
   const labels = new Set(
     nodes.flatMap(({ computed, property, key }) => (computed ? [] : [property, key])),
   );

@@ -9,7 +9,7 @@ import {
   textOf,
 } from './source.ts';
 
-/** From the inside out; the layer of a file is its folder. */
+/** The layers, from the innermost to the outermost. A file's folder determines its layer. */
 const layers = {
   core: /^src\/shared\/core\/(?!schemas\/)/,
   feature: /^src\/shared\/(execution|outbox|dedup|delay|fifo|failures|registry|backends\/store)\//,
@@ -34,8 +34,8 @@ type Layer = keyof typeof layers;
 const library = ['core', 'feature', 'backend', 'transport'] as const;
 
 /**
- * What each layer may import beside packages; `type` before a layer allows its types alone, `late`
- * what is loaded once it is asked for.
+ * The layers that each layer may import, in addition to packages. The prefix `type` allows only
+ * type imports, and `late` allows dynamic imports.
  */
 const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${Layer}`)[]>> = {
   core: ['core'],
@@ -72,15 +72,15 @@ const isOurs = (target: string) =>
 const isNodes = (target: string) => target.startsWith('node:');
 
 /**
- * The credentials that a Cloud Tasks client takes are made by the gRPC package below it; JSON is
- * plain data.
+ * Packages that do not count as SDKs. The gRPC package creates the credentials for a Cloud Tasks
+ * client, and the JSON packages only process plain data.
  */
 const noSdks = new Set(['@grpc/grpc-js', 'canonicalize', 'json-p3']);
 
 const files = ourFiles().filter((path) => path.endsWith('.ts') && layerOf(path) !== undefined);
 const imports = new Map(files.map((path) => [path, importsOf(path)]));
 
-/** @throws Error for a file that is missing or of no layer */
+/** @throws Error if the file is missing or belongs to no layer */
 function importsIn(path: string): readonly Import[] {
   const found = imports.get(path);
   if (!found) throw new Error(`${path} is not a file of any layer`);
@@ -188,7 +188,7 @@ describe('imports', () => {
   });
 });
 
-/** Everything that is loaded with a file, before any of its code is called. */
+/** The files and packages that a file loads through static imports, transitively. */
 function loadedWith(path: string, seen = new Set<string>()): Set<string> {
   if (seen.has(path)) return seen;
   seen.add(path);

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { nameOf, nodesOf, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
-/** Names by which a file exports something, of its own or of another file; types too. */
+/** The names that a file exports, including re-exports and types. */
 function exportsOf(path: string): string[] {
   return nodesOf(textOf(path)).flatMap((node) => {
     if (node.type !== 'ExportNamedDeclaration') return [];

@@ -167,7 +167,7 @@ const linksOf = (text: string): readonly string[] =>
     ([, link = '']) => link,
   );
 
-/** The links of a page that lead to no file or heading of the repository. */
+/** The links on a page whose target file or heading does not exist in the repository. */
 function deadLinksIn(page: string, text = textOf(page)): readonly string[] {
   return linksOf(text).filter((link) => {
     if (/^[a-z]+:/.test(link)) return false;

@@ -7,7 +7,7 @@ export const root = dirname(dirname(import.meta.dirname));
 const notOurs = new Set(['node_modules', 'dist']);
 
 /**
- * The items that a rule looks at.
+ * Returns the items that a rule checks.
  * @throws Error if there are none, since the rule would then check nothing
  */
 export function nonEmpty<Item>(items: readonly Item[]): readonly Item[] {
@@ -27,7 +27,7 @@ function filesIn(folder: string): readonly string[] {
 }
 
 /**
- * Paths of every file of the repository that we wrote, from its root, with `/`.
+ * The paths of the project's own files, relative to the repository root and with `/` separators.
  * @throws Error if the folder is missing or empty
  */
 export const ourFiles = (folder = ''): readonly string[] => nonEmpty(filesIn(folder));
@@ -58,8 +58,8 @@ export function nodesOf(text: string): readonly SyntaxNode[] {
 }
 
 /**
- * What an expression is called: `Date.now` for a member, `setTimeout` for a name, `''` for anything
- * else.
+ * The name of an expression: `Date.now` for a member access, `setTimeout` for an identifier, and
+ * `''` for anything else.
  */
 export function nameOf(node: unknown): string {
   if (!isNode(node)) return '';
@@ -75,11 +75,11 @@ export type Import = {
   /** A path of `ourFiles`, or the name of a package. */
   readonly target: string;
   /**
-   * Whether it is gone once the types are: Node keeps `import { type A } from 'b'` as an import of
-   * `b`.
+   * Whether type stripping removes the import. Node keeps `import { type A } from 'b'` as an import
+   * of `b`.
    */
   readonly typeOnly: boolean;
-  /** Whether it is loaded only once the code asks for it. */
+  /** Whether this is a dynamic `import()`. */
   readonly isDeferred: boolean;
 };
 
@@ -98,7 +98,10 @@ export function importsOf(path: string, text = textOf(path)): readonly Import[] 
   });
 }
 
-/** `@google-cloud/pubsub` of `@google-cloud/pubsub/build/x`; a module of Node as it is. */
+/**
+ * The package of an import path: `@google-cloud/pubsub` for `@google-cloud/pubsub/build/x`. A
+ * `node:` path is returned unchanged.
+ */
 const packageOf = (source: string): string => {
   const parts = source.split('/');
   return source.startsWith('node:')

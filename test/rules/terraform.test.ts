@@ -27,7 +27,7 @@ const source = [
   .flatMap((folder) => ourFiles(folder).map(textOf))
   .join('\n');
 
-/** Who may make, change and delete a resource, by what its type begins with. */
+/** The role needed to create, change and delete a resource, by resource type prefix. */
 const makers = {
   google_app_engine_application: 'appengine.appCreator',
   google_app_engine_standard: 'appengine.appAdmin',
@@ -51,7 +51,7 @@ const makers = {
   google_storage: 'storage.admin',
   google_vpc_access: 'vpcaccess.admin',
 };
-/** To run something as an account, and to have App Engine build. */
+/** The roles needed to act as a service account, and to run App Engine builds. */
 const besides = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];
 
 describe('terraform/README.md', () => {
@@ -135,7 +135,9 @@ describe('alerts', () => {
   const observability = readFileSync(`${terraformFolder}modules/observability/main.tf`, 'utf8');
   const textsIn = (list: string) =>
     [...list.matchAll(/"([^"]+)\\?"/g)].map(([, message = '']) => message.replace('\\', ''));
-  /** Of the functions, or of the release. */
+  /**
+   * The log messages that alerts watch for, in the logs of the functions or the release service.
+   */
   const alertsOn = (logs: string) => [
     ...[
       ...observability.matchAll(new RegExp(`logs +=.*${logs}.*\\n +messages = \\[(.*)\\]`, 'g')),
@@ -148,7 +150,7 @@ describe('alerts', () => {
   ];
   const deployables = { function_logs: 'functions/index.ts', release_logs: 'appengine/main.ts' };
 
-  /** What a deployable is made of. */
+  /** The source text of a file and of all project files that it imports at run time. */
   const textWith = (path: string, seen = new Set<string>()): string => {
     if (seen.has(path) || !path.endsWith('.ts')) return '';
     seen.add(path);
@@ -156,7 +158,9 @@ describe('alerts', () => {
     return [textOf(path), ...imported.map(({ target }) => textWith(target, seen))].join('\n');
   };
 
-  /** Written out, or of two parts as `${what} not published`. */
+  /**
+   * Whether the source has the log message, literally or as the template `${what} not published`.
+   */
   const isLogged = (message: string, text: string): boolean => {
     const [, what, rest] = /^(\w+(?: letter)?) (not published)$/.exec(message) ?? [];
     return (

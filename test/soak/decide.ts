@@ -1,11 +1,11 @@
-/** The body of a message: which line of which order it is. */
+/** A message body, which identifies one line of one order. */
 export type Line = { readonly order: string; readonly line: number };
 
 export const linesOfOrder = 50;
 
 /**
- * How the lines of an order travel: as a stream through fifo, through dedup, or through the delay
- * function and the release to dedup.
+ * The route of an order's lines: as a stream through fifo, directly through dedup, or through the
+ * delay function and the release service to dedup.
  */
 export type Way = 'fifo' | 'dedup' | 'delay';
 export const wayOf = (order: number): Way =>
@@ -13,7 +13,7 @@ export const wayOf = (order: number): Way =>
 
 export type Faults = { lost: number; doubled: number; outOfOrder: number };
 
-/** What is wrong with the lines that were booked for an order, which has the lines 0 to 49. */
+/** Counts an order's lost, duplicated and out-of-order lines. Each order has lines 0 to 49. */
 export function faultsOf(way: Way, booked: readonly number[]): Faults {
   const { size } = new Set(booked);
   const late = booked.filter((line, index) => line < (booked[index - 1] ?? 0));
@@ -25,8 +25,8 @@ export function faultsOf(way: Way, booked: readonly number[]): Faults {
 }
 
 /**
- * Compiled code and caches that have a limit still grow after the first look, by less than this. In
- * the dedup function it is 25 bytes a message.
+ * The allowed heap growth. Compiled code and bounded caches still grow after the first measurement,
+ * by 25 bytes per message in the dedup function.
  */
 const slackMb = 10;
 

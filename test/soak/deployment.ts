@@ -11,9 +11,9 @@ export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
 const sink = (file: string) => `module:${fileURLToPath(new URL(file, import.meta.url))}`;
 
 /**
- * The two ways in which an effect is there once though its process is killed: it commits with its
- * record, or `reconcile` looks for it. Only the second depends on a lease outlasting a live
- * handler, so that lease is long. The others can end early without changing the result.
+ * Two ways to keep an effect from repeating after a kill: the effect commits with its dedup record,
+ * or `reconcile` checks for the effect. Only the second needs a lease that outlasts a running
+ * handler, so that lease is long. Other leases can expire early without changing the result.
  */
 const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   fifo: { SINK: sink('./firestore-sink.ts'), DEDUP_MODE: 'inbox' },
@@ -28,8 +28,8 @@ const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = 
 export type Deployment = Awaited<ReturnType<typeof deploy>>;
 
 /**
- * The three functions and the release as processes, with topics, subscriptions and a queue of their
- * own.
+ * Starts the three functions and the release service as processes, with their own topics,
+ * subscriptions and queue.
  */
 export async function deploy(
   name: string,
@@ -91,7 +91,10 @@ export async function deploy(
     name,
     topicOf,
     processes,
-    /** As Cloud Scheduler does; a function that is down just now is asked the next time. */
+    /**
+     * Calls the sweep and the relay, like Cloud Scheduler. If the function is down, the next call
+     * tries again.
+     */
     async sweep(): Promise<void> {
       await Promise.allSettled(
         ['sweep', 'relay'].map(async (path) =>
@@ -99,7 +102,7 @@ export async function deploy(
         ),
       );
     },
-    /** What each process holds once its garbage is collected. */
+    /** The heap size of each process after garbage collection. */
     async heapsMb(): Promise<Record<string, number>> {
       const heaps: Record<string, number> = {};
       for (const { deployable, inspectPort } of processes) {

@@ -3,13 +3,13 @@ import { FieldValue, Firestore, type Transaction } from '@google-cloud/firestore
 import type { Message } from '../../src/shared/core/message.ts';
 import type { Line } from './decide.ts';
 
-/** For names of documents alone; it makes no call. */
+/** Used only to build document references. This client makes no requests. */
 const orders = new Firestore({ projectId: process.env.GOOGLE_CLOUD_PROJECT ?? '' }).collection(
   'orders',
 );
 
 /**
- * Appends a line to its order. Each run appends an entry of its own, so that a second effect shows.
+ * Appends a line to its order. Each run appends a unique entry, so a duplicate effect is visible.
  */
 export default async function book(
   { data }: Message,

@@ -1,10 +1,10 @@
 /**
- * `npm run soak`: a million messages through the built deployables, 5 % of them delivered twice and
- * 5 % late, with a `kill -9` each minute. `--kills N` spreads N kills evenly over the messages
- * instead, whatever the speed of the machine. `--seed N` seeds the faults.
+ * `npm run soak` sends a million messages through the built deployables. 5 % are delivered twice
+ * and 5 % late, and a process gets `kill -9` each minute. `--kills N` instead spreads N kills
+ * evenly over the messages, whatever the speed of the machine. `--seed N` seeds the faults.
  *
- * A kill would hide a leak, so two deployments take half of the messages each: the processes of one
- * are killed in turn, those of the other are weighed.
+ * A kill would hide a memory leak, so two deployments each take half of the messages. The processes
+ * of one deployment are killed in turn, and the heaps of the other are measured.
  */
 
 import { parseArgs } from 'node:util';
@@ -50,11 +50,11 @@ console.log(`seed ${seed}`);
 const firstLook = Math.min(10_000, messages / 2);
 const mostBacklog = 800;
 const messagesPerSweep = 2_000;
-/** What is not booked when nothing has moved for so long is lost. */
+/** A message counts as lost if it has no effect after this wait. */
 const patienceMs = 180_000;
 
 process.once('SIGTERM', () => process.exit(1));
-// Its Firestore keeps a record and an outbox entry of each numbered message.
+// A large heap: the emulator keeps a record and an outbox entry for each sequenced message.
 const emulator = await startOurs(['--max-old-space-size=4000'], [`--seed=${seed}`]);
 const redisServer = await startRedisServer();
 process.once('exit', () => void redisServer.kill());
@@ -109,10 +109,10 @@ console.log(
     },
   }),
 );
-// Every process that was started ends with this one.
+// All child processes end when this process exits.
 process.exit(leaking.length + faults.lost + faults.doubled + faults.outOfOrder > 0 ? 1 : 0);
 
-/** Asked after each step, so that a kill meets messages in flight. */
+/** Checked after each step, so that a kill happens while messages are in flight. */
 function isKillDue(): boolean {
   if (plannedKills === undefined) return performance.now() - beganAtMs >= (kills + 1) * killEveryMs;
   return kills < plannedKills && published + step >= ((kills + 1) * messages) / (plannedKills + 1);
@@ -130,13 +130,13 @@ async function killNext(): Promise<void> {
   await victim?.restart();
 }
 
-/** Publishes until there are so many messages, and waits for their effects. */
+/** Publishes until the total reaches `count` messages, and waits for their effects. */
 async function runUntil(count: number): Promise<Faults> {
   for (; published < count; published += step) {
     await backlogBelow(mostBacklog);
     await Promise.all(both.map((deployment) => publishOrder(deployment, published / step)));
     if (isKillDue()) await killNext();
-    // Not awaited: it runs beside the traffic, as a scheduler's call does, and never rejects.
+    // Not awaited: the sweep runs during the traffic, like a scheduled call, and never rejects.
     if (published % messagesPerSweep === 0) void sweepAll();
   }
   await backlogBelow(1);

@@ -10,7 +10,7 @@ const nowMs = 10_000_000;
 const place = { stream: 's', epoch: 100, sequence: 4 };
 const written = (createdAtMs: number, writtenAtMs = createdAtMs) => ({ createdAtMs, writtenAtMs });
 
-/** Of a number that was published, and of which its consumer knows nothing. */
+/** The records of a sequenced message that was published, but that its consumer has not seen. */
 const traces = (changes: Partial<MessageRecords> = {}): MessageRecords => ({
   place,
   delay: undefined,

@@ -21,7 +21,7 @@ function setUp() {
     ...parts.sequencer({ topicOrder: 'strict' }),
     warned,
     relayed: parts.relay({ log: { ...silentLog, warn: (fields) => void warned.push(fields) } }),
-    /** Makes it one of a later version; resolves to its fields. */
+    /** Rewrites a document in a future format version, and resolves to its fields. */
     async later(path: string) {
       await db.doc(path).update({ v: 2, news: 'something' });
       return (await db.doc(path).get()).data();

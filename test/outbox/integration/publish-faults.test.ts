@@ -19,7 +19,7 @@ const setUp = outboxTopics(databases, system);
 /** Lets the back-off after a first failure pass. */
 const backOff = () => manual.time.advance(1_000);
 
-/** Faults that people have met, with real clients of both services. */
+/** Faults reported in practice, tested with the real Pub/Sub and Firestore clients. */
 describe('outbox and publishers', () => {
   test('two lost publish responses make three messages with one key, and one handler run', async () => {
     const { sequencer, draft, received, db } = await setUp();

@@ -14,7 +14,7 @@ function setUp() {
     ...parts,
     order,
     orderedAt: async () => (await order.get()).get('state'),
-    /** Numbers in a transaction that also writes the order. */
+    /** Assigns sequence numbers in a transaction that also writes the order document. */
     within: (...keys: string[]) =>
       parts.db.runTransaction(async (tx) => {
         const given = await parts.sequencer().publishWithin(

@@ -32,8 +32,8 @@ async function withRows(
 }
 
 /**
- * Never answers again from the call on that is given, as a process that was killed; `killed` opens
- * when it is made.
+ * Simulates a killed process: from the given call on, the publisher never responds. `killed`
+ * resolves when that call is made.
  */
 function killedAt(publisher: Publisher, call: number): Publisher & { killed: Promise<void> } {
   const killed = gate();
@@ -75,7 +75,7 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
       });
       void relay({
         options,
-        // Its timers die with it.
+        // The timers of the killed relay never fire.
         system: { ...manual, clock: { ...manual.clock, after: () => () => {} } },
         publisher: dying,
         leases: { get: leases.get, put: (...args) => (isDead ? never : leases.put(...args)) },
@@ -92,8 +92,8 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
         return (await entries()).filter(({ state }) => state === 'pending').length;
       };
       expect(await pendingAfter(options.relayLeaseMs - 1)).toBeGreaterThan(0);
-      // A claim that was in flight at the kill may land later, and then holds its stream for a
-      // whole lease from there.
+      // A claim that was in flight at the kill may be applied later, and then holds its stream for
+      // a full lease from that moment.
       await expect.poll(() => pendingAfter(options.relayLeaseMs)).toBe(0);
       await expect.poll(() => [...new Set(receivedKeys())].toSorted()).toEqual(keys.toSorted());
     });

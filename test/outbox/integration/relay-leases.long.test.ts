@@ -11,11 +11,11 @@ const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 const relayLeaseMs = 5_000;
 const options = { relayLeaseMs };
-/** Of a relay that the test has killed: what its timers find later is nobody's. */
+/** Ignores later errors from the pass of a relay that the test has killed. */
 const abandoned = (pass: Promise<unknown>) => void pass.catch(() => {});
 const never = () => new Promise<never>(() => {});
 
-/** As many entries as asked for, due, of a publisher that died before it published them. */
+/** Creates due outbox entries, as left by a publisher that died before it published them. */
 async function setUp(entries: number) {
   const parts = sequencing(databases, manual);
   const { publish } = parts.sequencer({
@@ -24,7 +24,7 @@ async function setUp(entries: number) {
   await Promise.all(upTo(entries).map((n) => publish(draft(`k${n}`))));
   await manual.time.advance(30_000);
   const leases = firestoreRecordStore<RelayLease>(parts.db, manual.clock, 'ptk-relays');
-  /** Leases of a relay that reaches the store for so many writes and no more. */
+  /** A lease store that stops responding to writes after the given number of puts. */
   const cutOffAfter = (puts: number): RecordStore<RelayLease> => {
     let left = puts;
     return { get: leases.get, put: (...args) => (left-- > 0 ? leases.put(...args) : never()) };
@@ -157,7 +157,7 @@ describe('concurrent relays on firestore', () => {
         return publisher.publish(...args);
       },
     };
-    // It can claim and be told that its lease is gone, and cannot renew meanwhile.
+    // The relay can claim the stream, but its renewals hang until the stream has been taken over.
     const { put, get } = cutOffAfter(1);
     let isBack = false;
     const leases: RecordStore<RelayLease> = {

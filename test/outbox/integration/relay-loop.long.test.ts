@@ -39,7 +39,7 @@ function setUp(time: 'real time' | 'manual time') {
   return { ...parts, passes, running, strict: parts.sequencer({ topicOrder: 'strict' }) };
 }
 
-/** Shows the rests of a relay, each of which has a watch of its own. */
+/** Records a relay's idle periods. The relay starts a new watch for each period. */
 function withRests(store: StreamStore) {
   const rests: { isAnswered: boolean; isOver: boolean }[] = [];
   const watch: StreamStore['watch'] = (fromMs, onNext, onError) => {
@@ -61,7 +61,7 @@ function withRests(store: StreamStore) {
   return {
     streams: { ...store, watch },
     rests,
-    /** Resolves once the relay has set the timer that ends its rest. */
+    /** Resolves once the relay is idle and has set its wake-up timer. */
     resting: () => vi.waitUntil(isResting, { timeout: hangMs, interval: 2 }),
   };
 }
@@ -70,7 +70,7 @@ function withRests(store: StreamStore) {
 const withoutTimePassing = <T>(read: () => T) =>
   expect.poll(() => manual.time.settled().then(read));
 
-/** None is woken by its poll, which comes after ten minutes, but where it is said. */
+/** The poll interval is ten minutes, so polling wakes no relay unless a test says otherwise. */
 describe('a running relay', () => {
   test('publishes existing entries at startup, and wakes for new entries', async () => {
     const { strict, db, streams, outbox, running, publisher, passes } = setUp('real time');
@@ -197,7 +197,7 @@ describe('a running relay', () => {
     const busy = {
       async publish(...args: Parameters<typeof publisher.publish>) {
         const ids = await publisher.publish(...args);
-        // As many again as were published.
+        // Keep the stream busy: add one new entry for each published message.
         if (isBusy && args[0] === 'busy') await Promise.all(ids.map(() => add()));
         return ids;
       },
@@ -240,14 +240,14 @@ describe('a running relay', () => {
     await db.runTransaction((tx) => outbox().add(tx, { topic: 'silent', key: 'k', data: 'x' }));
     running({ publisher: half });
     onTestFinished(down.open);
-    // As many streams as a relay works on at a time.
+    // A relay works on at most 16 streams at a time.
     await expect.poll(() => unanswered).toBe(16);
     await strict.publish(draft('k1', { stream: 'other' }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: 'x' }));
     const keys = () =>
       publisher.published.map(({ message }) => message.attributes['ptk-key']).sort();
-    // Each unanswered request may hold the relay up for `slowMs`. Time never reaches the 20 s after
-    // which it gives a request up.
+    // Each unanswered request may delay the relay by `slowMs`. The clock never reaches the relay's
+    // request timeout of 20 s.
     let waitedFor = 0;
     const keysAfterWaiting = async () => {
       const isHeldUp = unanswered > waitedFor;

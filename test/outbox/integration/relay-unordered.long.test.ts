@@ -10,7 +10,7 @@ const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 const down = new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 const options = { relayLeaseMs: 5_000 };
-/** Of a relay that the test has killed: what its timers find later is nobody's. */
+/** Ignores later errors from the pass of a relay that the test has killed. */
 const abandoned = (pass: Promise<unknown>) => void pass.catch(() => {});
 
 function setUp() {
@@ -28,7 +28,7 @@ function setUp() {
 }
 const names = (count: number) => upTo(count).map((n) => `k${100 + n}`);
 
-/** One after the other: they share a clock. */
+/** These tests run sequentially, because they share a clock. */
 describe('entries without a stream', () => {
   test('are each published once by two concurrent relays', async () => {
     const { add, relay, client, streams, keys } = setUp();

@@ -10,7 +10,7 @@ import { manualSystem } from '../../support/time/manual-system.ts';
 const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 
-/** Three numbered entries, of which somebody wrote the second as no entry is now. */
+/** Creates `count` sequenced outbox entries, and overwrites fields of the second entry. */
 async function setUp(fields: object, count = 3) {
   const parts = sequencing(databases, manual);
   const down = { publish: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'down')) };

@@ -13,7 +13,7 @@ const refused = new ToolkitError('REFUSED', 'invalid argument');
 
 const handoffMs = 30_000;
 
-/** Publishers that number and die before they publish. */
+/** Adds `abandoned`, which simulates a publisher that assigns sequence numbers and then dies. */
 function setUp() {
   const parts = sequencing(databases, manual);
   const abandoned = async (...drafts: ReturnType<typeof draft>[]) => {

@@ -115,7 +115,7 @@ describe.concurrent('sequencer on firestore: faults', () => {
   });
 });
 
-/** One after the other: they share a clock. */
+/** These tests run sequentially, because they share a clock. */
 describe('sequencer on firestore: time', () => {
   test('a publish without a response is left to the relay after half of handoffMs', async () => {
     const { sequencer, publisher } = sequencing(timed, manual);
@@ -141,7 +141,7 @@ describe('sequencer on firestore: time', () => {
     expect(publisher.published).toEqual([]);
   });
 
-  /** Has nothing, and takes what `append` lets through. */
+  /** An empty stream store whose `append` is the given function. */
   const emptyStreams = (append: StreamStore['append']): StreamStore => ({
     ...sequencing(timed, manual).streams(),
     look: async (_, group) => ({ state: { absentAtMs: 100 }, entries: group.map(() => undefined) }),

@@ -10,10 +10,10 @@ const databases = await firestoreDatabases();
 const manual = manualSystem();
 const timed = await firestoreDatabases(manual.time);
 
-/** A busy machine takes longer than the second that `vi.waitFor` gives by itself. */
+/** `vi.waitFor` with a long timeout, because a busy machine can exceed the default of 1 s. */
 const soon = <T>(check: () => T | Promise<T>): Promise<T> => vi.waitFor(check, { timeout: hangMs });
 
-/** A publisher whose requests wait until they are let go, the oldest first. */
+/** A publisher whose requests wait until the test opens their gates in `held`, oldest first. */
 function heldBack(publisher: ReturnType<typeof sequencing>['publisher']) {
   const held: Gate[] = [];
   return {

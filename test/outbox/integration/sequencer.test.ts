@@ -73,7 +73,7 @@ describe.concurrent('sequencer on firestore', () => {
     const given = await Promise.all(
       processes.map(async ({ publish }, process) => {
         const sequences: number[] = [];
-        // Groups of 10, so that the two take turns at the counter.
+        // Publish in groups of 10, so that the two processes alternate at the counter.
         for (const group of upTo(5)) {
           const sequenced = await Promise.all(
             upTo(10).map((n) => publish(draft(`${process}-${group}-${n}`))),
@@ -193,7 +193,7 @@ describe.concurrent('sequencer on firestore', () => {
   });
 });
 
-/** One after the other: they share a clock. */
+/** These tests run sequentially, because they share a clock. */
 describe('sequencer on firestore: what is stored', () => {
   const setUpTimed = () => sequencing(timed, patient(manual));
   const stream = 'a/b.c~d_e é';

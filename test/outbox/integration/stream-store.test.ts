@@ -16,7 +16,7 @@ type Streams = StreamStore<Transaction>;
 
 const databases = await firestoreDatabases();
 
-/** No store in memory has streams, so it is Firestore's that works, and that is broken. */
+/** There is no in-memory stream store, so both the working and the broken stores use Firestore. */
 function open(): UnderTest {
   const db = databases.open().client();
   return {

@@ -12,7 +12,7 @@ import { newProjectId } from '../../support/data/unique-names.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
 
-/** Number and key of a message, as its subscriber got it. */
+/** A message as the subscriber received it, with its sequence number and key. */
 export type Received = {
   readonly seq: number;
   readonly key: string;
@@ -20,7 +20,10 @@ export type Received = {
   readonly messageId: string;
 };
 
-/** Publishers and relays over real clients of both services, and what a subscriber gets. */
+/**
+ * Sets up publishers and relays with real Pub/Sub and Firestore clients, and records the messages
+ * that a subscriber receives.
+ */
 export function outboxTopics(databases: Databases<Time>, system: System) {
   const clients: PubSub[] = [];
   afterAll(() => Promise.all(clients.map((client) => client.close())));
@@ -67,7 +70,7 @@ function listen(subscription: Subscription, onMessage: (message: Message) => voi
   onTestFinished(() => subscription.close());
 }
 
-/** Fails the calls whose places, from 1, are given; the others go through. */
+/** Wraps a publisher so that the given calls, counted from 1, fail. */
 export function failing(publisher: Publisher, ...calls: readonly number[]): Publisher {
   let call = 0;
   return {

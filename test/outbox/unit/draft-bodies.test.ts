@@ -5,7 +5,7 @@ import { stamped } from '../../../src/shared/core/publishing.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** As plain JavaScript calls it, without types. */
+/** Stamps a draft without type checks, like a caller in plain JavaScript. */
 const published = (draft: object) => stamped(draft as never, manualSystem());
 const textOf = (draft: object) => Buffer.from(published(draft).data).toString();
 const malformed = (reason: string) =>

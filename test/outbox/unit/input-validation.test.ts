@@ -9,7 +9,7 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** Ports that tell which of their methods was called, and never answer. */
+/** Fake ports that record each method call and never respond. */
 function watched() {
   const calls: string[] = [];
   const port = <T>(name: string) =>
@@ -22,7 +22,7 @@ function watched() {
   return { calls, port };
 }
 
-/** Each way by which a message of a user comes in, as plain JavaScript calls it: without types. */
+/** Every API that accepts a user's message, called without type checks as in plain JavaScript. */
 const ways: Record<
   string,
   (draft: never, port: ReturnType<typeof watched>['port']) => Promise<unknown>

@@ -14,7 +14,7 @@ const marksOf = (stream: string, count: number, bodyBytes = 0): Mark[] =>
     };
   });
 
-/** A store whose commits wait until they are let go, and what is in each. */
+/** A store that records the contents of each commit, and holds the commit until it is released. */
 function setUp(failing: readonly number[] = []) {
   const commits: Record<string, number>[] = [];
   const held: Gate[] = [];

@@ -11,7 +11,7 @@ const data = Buffer.from('x');
 const malformed = (reason: RegExp) =>
   expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
-/** Stamped at the start of 2026, where manual time begins. */
+/** The attributes of a draft stamped at the start of 2026, when the manual clock starts. */
 const attributesOf = (draft: Omit<Draft, 'data'>) =>
   stamped({ data, ...draft }, manualSystem()).attributes;
 

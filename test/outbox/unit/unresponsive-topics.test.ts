@@ -4,8 +4,8 @@ import { publisherWithTopicBackOff } from '../../../src/shared/outbox/publishing
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 /**
- * A publisher for relays over topics of which `silent` never answers, and the seconds at which that
- * one was asked.
+ * A relay publisher whose topic `silent` never responds. Records the time of each request to that
+ * topic.
  */
 function setUp() {
   const system = manualSystem();
@@ -55,8 +55,8 @@ test('an unresponsive topic is probed by one request at a time, with exponential
     void outcome('silent');
     void outcome('silent');
   }
-  // 20 s for each answer, and then 1, 2 and 4 s. The first second is over before the topic is
-  // silent.
+  // Each request times out after 20 s, and the back-off is then 1, 2 and 4 s. The requests at 1 s
+  // are sent before the topic counts as unresponsive.
   expect(askedAfterS()).toEqual([0, 1, 1, 22, 44, 68]);
   answers.silent = async () => ['m'];
   await system.time.advance(60_000);

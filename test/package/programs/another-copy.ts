@@ -7,8 +7,8 @@ import { cloudTasksScheduler } from 'pubsub-toolkit/tasks';
 import type { CloudTasksClient } from 'tasks-oldest';
 
 /**
- * Only compiled, by `npm run types`: clients of another version than the one beside the package, as
- * a workspace may have them.
+ * Never run; `npm run types` checks that the package accepts clients of a version other than its
+ * own, as may happen in a workspace.
  */
 export async function useClients(pubsub: PubSub, client: CloudTasksClient) {
   const subscription = pubsub.subscription('orders');

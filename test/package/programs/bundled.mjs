@@ -1,6 +1,7 @@
 import { connect } from 'pubsub-toolkit';
 
-// Once, in order and later, for a bundler. Without the variables of an emulator it starts its own.
+// Exercises deduplication, ordering and delays in a bundle. Starts its own emulator unless the
+// environment names one.
 async function main() {
   const ptk = await connect({
     projectId: `shop-${process.pid}`,

@@ -25,7 +25,8 @@ import * as testing from 'pubsub-toolkit/testing';
 import * as twoTier from 'pubsub-toolkit/two-tier';
 
 /**
- * Only compiled: whoever has clients of Google's passes them, and gets back what is of their types.
+ * Never run; compiling this file checks that users can pass their Google clients and get results
+ * with those clients' types.
  */
 export const entries = [
   calendar,

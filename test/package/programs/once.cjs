@@ -11,7 +11,8 @@ const { pubsubPublisher } = require('pubsub-toolkit/pubsub');
 const { startPull } = require('pubsub-toolkit/pull');
 const { memoryRecordStore } = require('pubsub-toolkit/testing');
 
-// Once, from CommonJS; prints what was handled, and whether `import` gives the same classes.
+// Exercises deduplication from CommonJS. Prints the handled messages, and whether `import` returns
+// the same classes.
 async function main() {
   const log = { debug() {}, info() {}, warn: console.error, error: console.error };
   const emulator = await startEmulator();

@@ -14,7 +14,7 @@ import { startPull } from 'pubsub-toolkit/pull';
 import { firestoreFifoStore, firestoreStreamStore } from 'pubsub-toolkit/streams';
 import { cloudTasksClient, cloudTasksScheduler } from 'pubsub-toolkit/tasks';
 
-// Once, in order and later, with the clients that are installed; prints what came of it.
+// Exercises deduplication, ordering and delays with the installed clients, and prints the results.
 const log = { debug() {}, info() {}, warn: console.error, error: console.error };
 const projectId = 'shop';
 const emulator = await startEmulator();

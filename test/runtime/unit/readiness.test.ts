@@ -3,7 +3,7 @@ import { createReadiness } from '../../../src/runtime/context/readiness.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** Stores that answer as a test says, asked by a clock that it moves. */
+/** Creates a readiness check with a manual clock, and a store that responds with `answer`. */
 function setUp(answer: () => Promise<unknown>) {
   const { time } = manualSystem();
   let asked = 0;

@@ -17,7 +17,7 @@ const needed = { dedup, fifo: dedup, route, delay, appengine: delay, release } s
 const invalid = (reason: RegExp) =>
   expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(reason) });
 
-/** The sentence with which the settings are refused. */
+/** The error message with which the settings are rejected, or `taken` if they are valid. */
 function refusal(deployable: Deployable, environment: Record<string, string>): string {
   try {
     readSettings(deployable, environment);

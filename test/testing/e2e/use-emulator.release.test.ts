@@ -9,8 +9,8 @@ const root = fileURLToPath(new URL('../../../', import.meta.url));
 const run = promisify(execFile);
 
 /**
- * A file of `node:test` as a user writes it, below the checkout so that the package finds itself,
- * and not in `dist/`, which others build.
+ * Runs a user's `node:test` file. The file is inside the checkout so that the package can import
+ * itself by name, but outside `dist/`, which other processes rebuild.
  */
 async function nodeTest(body: string): Promise<string> {
   const folder = mkdtempSync(join(root, '.dist-node-test-'));

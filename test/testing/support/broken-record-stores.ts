@@ -3,7 +3,7 @@ import type { Broken } from '../../support/fakes/broken-stores.ts';
 
 type Store = RecordStore<Revised>;
 
-/** What is read goes through a change. */
+/** Wraps a store so that `change` alters every record that is read. */
 const reading = (
   store: Store,
   change: (stored: Stored<Revised>, key: string) => Stored<Revised> | undefined,
@@ -20,7 +20,7 @@ const reading = (
   },
 });
 
-/** Versions are made of the record. */
+/** Wraps a store so that versions are derived from the record's content. */
 const versioned = (store: Store, versionOf: (record: Revised) => Version): Store => {
   const { get, put } = reading(store, (stored) => ({
     ...stored,
@@ -37,7 +37,7 @@ const versioned = (store: Store, versionOf: (record: Revised) => Version): Store
   };
 };
 
-/** Records are gone once they were kept for so long. */
+/** Wraps a store so that records expire after the time that `keptMs` returns. */
 const keeping = (store: Store, keptMs: (keepMs: number | 'forever') => number): Store => {
   const kept = new Map<string, number>();
   const { get, put } = reading(store, (stored, key) =>
@@ -52,7 +52,7 @@ const keeping = (store: Store, keptMs: (keepMs: number | 'forever') => number): 
   };
 };
 
-/** Looks first and writes then, as a store without a transaction. */
+/** Wraps a store so that the version check and the write are not atomic. */
 const racing = (store: Store): Store => ({
   get: store.get,
   async put(key, record, expected, keepMs) {
@@ -70,7 +70,7 @@ const racing = (store: Store): Store => ({
   },
 });
 
-/** Instants without their milliseconds. */
+/** Rounds the values of fields that end in `Ms` down to whole seconds. */
 const inSeconds = (name: string, value: unknown) =>
   name.endsWith('Ms') ? Math.floor(Number(value) / 1_000) * 1_000 : value;
 
@@ -240,6 +240,6 @@ const broken: readonly Broken<Store>[] = [
   ],
 ];
 
-/** Each breaks a promise of `RecordStore`, whatever else the store does and its records hold. */
+/** Stores that each violate one guarantee of `RecordStore`, for any store or record type. */
 export const brokenRecordStores = <S>(): readonly Broken<S>[] =>
   broken as unknown as readonly Broken<S>[];

@@ -5,14 +5,14 @@ import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
 import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
 import { brokenRecordStores } from '../support/broken-record-stores.ts';
 
-/** Entries are changed as they are written. */
+/** Breaks a ledger so that `change` alters every entry that is written. */
 const writing =
   (change: (record: DelayRecord) => Partial<DelayRecord>) =>
   ({ put }: DelayLedger): Partial<DelayLedger> => ({
     put: (key, record, ...rest) => put(key, { ...record, ...change(record) }, ...rest),
   });
 
-/** Attributes whose names are refused by a test are left out. */
+/** Breaks a ledger so that it drops the message attributes that `isLost` selects. */
 const withoutAttributes = (isLost: (name: string) => boolean) =>
   writing(({ message }) => {
     const kept = Object.entries(message?.attributes ?? {}).filter(([name]) => !isLost(name));

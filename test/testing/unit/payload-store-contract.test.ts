@@ -3,7 +3,7 @@ import { payloadStoreContract } from '../../../src/testing/contracts/payload-sto
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
 
-/** Without a check of what is read. */
+/** A payload store that checks reads only with `fits`, instead of a full integrity check. */
 const unchecked = (
   fits: (ref: PayloadRef, bytes: Uint8Array, put: PayloadRef) => boolean,
 ): Partial<PayloadStore> => {
@@ -18,7 +18,7 @@ const unchecked = (
   };
 };
 
-/** What is read goes through a change. */
+/** Breaks a store so that `change` alters every payload that is read. */
 const reading =
   (change: (bytes: Uint8Array) => Uint8Array) =>
   ({ get }: PayloadStore): Partial<PayloadStore> => ({

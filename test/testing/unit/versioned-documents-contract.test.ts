@@ -8,7 +8,7 @@ import { type Broken, findsBrokenStores } from '../../support/fakes/broken-store
 
 type Documents = VersionedDocuments<AnyDocument>;
 
-/** Versions are made by a rule of the document's. */
+/** Breaks a store so that `versionOf` derives versions from a document's data and save count. */
 const versioned =
   (versionOf: (data: AnyDocument, saves: number) => string) =>
   ({ load, save }: Documents): Partial<Documents> => {
