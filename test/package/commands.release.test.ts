@@ -36,7 +36,10 @@ beforeAll(async () => {
 afterAll(() => emulator.kill());
 
 /** Runs a command, and returns its exit code and output. */
-async function told(line: string, more: Readonly<Record<string, string>> = {}): Promise<string> {
+async function outputOf(
+  line: string,
+  more: Readonly<Record<string, string>> = {},
+): Promise<string> {
   const own = {
     ...more,
     GOOGLE_CLOUD_PROJECT: 'shop',
@@ -91,12 +94,12 @@ const usual = uses.filter(([line]) => /^(demo|doctor|migrate|plan)\b/.test(line)
 test.each(searchSize({ usual, search: uses }))(
   'from the archive `pubsub-toolkit %s` runs',
   async (line, wanted) => {
-    expect(await told(line)).toContain(wanted);
+    expect(await outputOf(line)).toContain(wanted);
   },
 );
 
 test('each command that the help lists is tried here', async () => {
-  const [, commands = ''] = (await told('--help')).split('\nFind a problem:\n');
+  const [, commands = ''] = (await outputOf('--help')).split('\nFind a problem:\n');
   const listed = [...commands.matchAll(/^ {2}(\w+) .* {2}/gm)].map(([, name]) => name);
   const tried = new Set(uses.map(([line]) => line.split(' ')[0]));
   expect(listed.length).toBeGreaterThan(5);
@@ -138,7 +141,7 @@ test('a command that keeps keys in Redis names the package that is not installed
     expect(response.status, await response.text()).toBe(200);
   }
   expect(
-    await told('redrive --subscription letters --as keep-old --store redis', {
+    await outputOf('redrive --subscription letters --as keep-old --store redis', {
       REDIS_URL: `redis://${nobody}`,
     }),
   ).toContain('keys in Redis need the package redis, which is not installed: npm install redis');

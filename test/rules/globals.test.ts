@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 /** Globals that expose the real time, randomness or settings, which code must take as arguments. */
-const machines = new Set([
+const impureGlobals = new Set([
   'setTimeout',
   'setInterval',
   'setImmediate',
@@ -16,7 +16,7 @@ const modules = /^(node:)?(timers|timers\/promises|process|os|perf_hooks)$/;
 const chance = /^(random|getRandom)/;
 
 /** Lists the uses of the real time, randomness or settings in TypeScript source. */
-function takenFromMachine(text: string): string[] {
+function impureUsesIn(text: string): string[] {
   const nodes = nodesOf(text);
   /** Property names, such as `b` in `a.b` or `{ b: 1 }`, do not refer to globals. */
   const labels = new Set(
@@ -25,7 +25,7 @@ function takenFromMachine(text: string): string[] {
   const isTaken = (node: SyntaxNode): boolean => {
     switch (node.type) {
       case 'Identifier':
-        return !labels.has(node) && machines.has(nameOf(node));
+        return !labels.has(node) && impureGlobals.has(nameOf(node));
       case 'MemberExpression':
         return members.has(nameOf(node));
       case 'NewExpression':
@@ -48,15 +48,13 @@ function takenFromMachine(text: string): string[] {
 }
 
 function offences(folder: string, except: readonly string[]): string[] {
-  const needless = except.filter((path) => takenFromMachine(textOf(path)).length === 0);
+  const needless = except.filter((path) => impureUsesIn(textOf(path)).length === 0);
   const checked = nonEmpty(
     ourFiles(folder).filter((path) => path.endsWith('.ts') && !except.includes(path)),
   );
   return [
     ...needless.map((path) => `${path} needs no exception`),
-    ...checked.flatMap((path) =>
-      takenFromMachine(textOf(path)).map((what) => `${path} uses ${what}`),
-    ),
+    ...checked.flatMap((path) => impureUsesIn(textOf(path)).map((what) => `${path} uses ${what}`)),
   ];
 }
 
@@ -124,7 +122,7 @@ describe('time, randomness and environment', () => {
     "import { setTimeout as wait } from 'node:timers/promises';",
     "import process from 'node:process';",
   ])('the rule flags %s', (text) => {
-    expect(takenFromMachine(text)).not.toEqual([]);
+    expect(impureUsesIn(text)).not.toEqual([]);
   });
 
   test.each([
@@ -136,6 +134,6 @@ describe('time, randomness and environment', () => {
     "import { createHash } from 'node:crypto';",
     'AbortSignal.any([a]);',
   ])('the rule allows %s', (text) => {
-    expect(takenFromMachine(text)).toEqual([]);
+    expect(impureUsesIn(text)).toEqual([]);
   });
 });

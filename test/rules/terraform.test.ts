@@ -28,7 +28,7 @@ const source = [
   .join('\n');
 
 /** The role needed to create, change and delete a resource, by resource type prefix. */
-const makers = {
+const rolesByType = {
   google_app_engine_application: 'appengine.appCreator',
   google_app_engine_standard: 'appengine.appAdmin',
   google_artifact_registry: 'artifactregistry.admin',
@@ -52,19 +52,20 @@ const makers = {
   google_vpc_access: 'vpcaccess.admin',
 };
 /** The roles needed to act as a service account, and to run App Engine builds. */
-const besides = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];
+const additionalRoles = ['iam.serviceAccountUser', 'cloudbuild.builds.editor'];
 
 describe('terraform/README.md', () => {
   test('lists exactly the roles needed to create the resources', () => {
     const types = resourcesOf(configurations, /^google_/).map(({ type }) => type);
     const needed = types.map(
       (type) =>
-        Object.entries(makers).find(([start]) => type.startsWith(start))?.[1] ?? `one for ${type}`,
+        Object.entries(rolesByType).find(([start]) => type.startsWith(start))?.[1] ??
+        `one for ${type}`,
     );
     const [, table = ''] =
       /^The account that runs Terraform .*\n((?:\n|\|.*\n)+)/m.exec(readme) ?? [];
     const given = [...table.matchAll(/`roles\/([\w.]+)`/g)].map(([, role]) => role);
-    expect(given.sort()).toEqual([...new Set([...needed, ...besides])].sort());
+    expect(given.sort()).toEqual([...new Set([...needed, ...additionalRoles])].sort());
   });
 
   test.each(documentedModules)(
@@ -151,11 +152,13 @@ describe('alerts', () => {
   const deployables = { function_logs: 'functions/index.ts', release_logs: 'appengine/main.ts' };
 
   /** The source text of a file and of all project files that it imports at run time. */
-  const textWith = (path: string, seen = new Set<string>()): string => {
+  const sourceWithImports = (path: string, seen = new Set<string>()): string => {
     if (seen.has(path) || !path.endsWith('.ts')) return '';
     seen.add(path);
     const imported = importsOf(path).filter(({ typeOnly }) => !typeOnly);
-    return [textOf(path), ...imported.map(({ target }) => textWith(target, seen))].join('\n');
+    return [textOf(path), ...imported.map(({ target }) => sourceWithImports(target, seen))].join(
+      '\n',
+    );
   };
 
   /**
@@ -172,7 +175,7 @@ describe('alerts', () => {
   test.each(Object.entries(deployables))(
     'on %s match the deployable’s log messages exactly',
     (logs, path) => {
-      const text = textWith(path);
+      const text = sourceWithImports(path);
       const messages = alertsOn(logs);
       expect(messages.length).toBeGreaterThanOrEqual(4);
       expect(messages.filter((message) => !isLogged(message, text))).toEqual([]);

@@ -14,7 +14,7 @@ const repository = join(import.meta.dirname, '..', '..');
 export const treeOfRepository = join(repository, 'terraform');
 
 /** A developer's local deployment files: the state, variable values and backend settings. */
-const ofSomebody = /\/(\.terraform|terraform\.tfstate|terraform\.tfvars$|backend\.tf$)/;
+const localDeploymentFiles = /\/(\.terraform|terraform\.tfstate|terraform\.tfvars$|backend\.tf$)/;
 
 export type Edit = { readonly file: string; readonly from: string; readonly to: string };
 
@@ -46,7 +46,7 @@ export function copyOf(tree: string, edits: readonly Edit[] = []): Workspace {
   const copy = (from: string, to: string) =>
     cpSync(from, to, {
       recursive: true,
-      filter: (path) => !ofSomebody.test(path.slice(from.length)),
+      filter: (path) => !localDeploymentFiles.test(path.slice(from.length)),
     });
   copy(tree, root);
   for (const example of ['examples/shop', 'examples/pipeline'])
@@ -74,16 +74,16 @@ export function plant(root: string, edits: readonly Edit[]): () => void {
   const before = edits.map(
     ({ file }) => [join(root, file), readFileSync(join(root, file), 'utf8')] as const,
   );
-  const takeBack = () => {
+  const revert = () => {
     for (const [path, text] of before) writeFileSync(path, text);
   };
   try {
     for (const edit of edits) replace(root, edit);
   } catch (error) {
-    takeBack();
+    revert();
     throw error;
   }
-  return takeBack;
+  return revert;
 }
 
 function replace(root: string, { file, from, to }: Edit): void {

@@ -40,7 +40,7 @@ function setUp(time: 'real time' | 'manual time') {
 }
 
 /** Records a relay's idle periods. The relay starts a new watch for each period. */
-function withRests(store: StreamStore) {
+function withIdlePeriods(store: StreamStore) {
   const rests: { isAnswered: boolean; isOver: boolean }[] = [];
   const watch: StreamStore['watch'] = (fromMs, onNext, onError) => {
     const rest = { isAnswered: false, isOver: false };
@@ -102,7 +102,7 @@ describe('a running relay', () => {
     const { sequencer, streams, running, publisher } = setUp('manual time');
     const dying = { publish: () => Promise.reject(new Error('dead')) };
     await sequencer({ publisher: dying, options: { handoffMs: 1_000 } }).publish(draft('k1'));
-    const watched = withRests(streams());
+    const watched = withIdlePeriods(streams());
     running({ streams: watched.streams });
     await watched.resting();
     await manual.time.advance(999);
@@ -121,7 +121,7 @@ describe('a running relay', () => {
           : db.runTransaction((tx) => outbox().add(tx, { topic: 't', key, data: Buffer.of() }));
       await write('k1');
       const before = (await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data());
-      const watched = withRests(streams());
+      const watched = withIdlePeriods(streams());
       running({ streams: watched.streams, own: { hasStream: () => false, hasTopic: () => false } });
       await watched.resting();
       expect((await db.collection('ptk-outbox').get()).docs.map((entry) => entry.data())).toEqual(
@@ -156,7 +156,7 @@ describe('a running relay', () => {
         return () => {};
       },
     };
-    const watched = withRests(deaf);
+    const watched = withIdlePeriods(deaf);
     running({ streams: watched.streams, options: { relayPollMs: 100 } });
     await watched.resting();
     await strict.publish(draft('k1'));
@@ -167,7 +167,7 @@ describe('a running relay', () => {
   test('waits after each pass that could not read a stream', async () => {
     const { strict, streams, running } = setUp('manual time');
     await strict.publish(draft('k1'));
-    const { streams: store, resting } = withRests(streams());
+    const { streams: store, resting } = withIdlePeriods(streams());
     const done: string[] = [];
     running({
       streams: {
@@ -310,7 +310,7 @@ describe('a running relay', () => {
         return store.dueStreams(nowMs);
       },
     };
-    const watched = withRests(counted);
+    const watched = withIdlePeriods(counted);
     const letPass = async (ms: number) => {
       for (let passedMs = 0; passedMs < ms; passedMs += 50) {
         await watched.resting();

@@ -14,7 +14,7 @@ const timed = await firestoreDatabases(manual.time);
 const soon = <T>(check: () => T | Promise<T>): Promise<T> => vi.waitFor(check, { timeout: hangMs });
 
 /** A publisher whose requests wait until the test opens their gates in `held`, oldest first. */
-function heldBack(publisher: ReturnType<typeof sequencing>['publisher']) {
+function gatedPublisher(publisher: ReturnType<typeof sequencing>['publisher']) {
   const held: Gate[] = [];
   return {
     held,
@@ -30,7 +30,7 @@ function heldBack(publisher: ReturnType<typeof sequencing>['publisher']) {
 describe('a sequencer whose topic is slow', () => {
   test('numbers the next group while waiting, and publishes the groups in order', async () => {
     const { sequencer, publisher, counter } = sequencing(databases, system);
-    const slow = heldBack(publisher);
+    const slow = gatedPublisher(publisher);
     const { publish, flush } = sequencer({ publisher: slow });
     const first = publish(draft('k1'));
     await soon(() => expect(slow.held).toHaveLength(1));
@@ -51,7 +51,7 @@ describe('a sequencer whose topic is slow', () => {
 
   test('numbers at most four groups ahead, and merges later messages into one group', async () => {
     const { sequencer, publisher, counter } = sequencing(databases, system);
-    const slow = heldBack(publisher);
+    const slow = gatedPublisher(publisher);
     const { publish, flush } = sequencer({ publisher: slow });
     const publishing: Promise<unknown>[] = [];
     for (const n of upTo(8)) {
@@ -70,7 +70,7 @@ describe('a sequencer whose topic is slow', () => {
 
   test('leaves a group to the relay without trying once half of handoffMs has passed', async () => {
     const { sequencer, publisher, counter, entries } = sequencing(timed, manual);
-    const slow = heldBack(publisher);
+    const slow = gatedPublisher(publisher);
     const { publish } = sequencer({ publisher: slow, options: { handoffMs: 1_000 } });
     const first = publish(draft('k1'));
     await soon(() => expect(slow.held).toHaveLength(1));

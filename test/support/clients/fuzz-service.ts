@@ -89,7 +89,7 @@ export function fuzzService({
   alsoAllowed = [],
   ...service
 }: FuzzedService): void {
-  const judged = async (method: WireMethod, bodies: readonly Uint8Array[]) => {
+  const sendAndCheck = async (method: WireMethod, bodies: readonly Uint8Array[]) => {
     const waits = waiting.includes(method.name);
     const answer = await client.send(method, bodies, waits ? waitMs : undefined);
     // IAM answers ABORTED to a policy with a stale etag.
@@ -113,7 +113,7 @@ export function fuzzService({
         timeout: fuzzTimeoutMs,
       }, async () => {
         const property = fc.asyncProperty(requests, async (asked) => {
-          await judged(
+          await sendAndCheck(
             method,
             asked.map((request) =>
               method.requestType.encode(method.requestType.fromObject(request)).finish(),
@@ -131,7 +131,8 @@ export function fuzzService({
         fc.constantFrom(...methods.map(({ name }) => name)),
         randomBytes,
         async (name, body) => {
-          for (const method of methods) if (method.name === name) await judged(method, [body]);
+          for (const method of methods)
+            if (method.name === name) await sendAndCheck(method, [body]);
         },
       );
       await fc.assert(property, fuzzing(200));

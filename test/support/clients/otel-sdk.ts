@@ -2,14 +2,14 @@ import { MeterProvider, MetricReader } from '@opentelemetry/sdk-metrics';
 import { expect } from 'vitest';
 
 /** A metric reader that collects only on demand. */
-class AskedReader extends MetricReader {
+class OnDemandReader extends MetricReader {
   protected override async onForceFlush(): Promise<void> {}
   protected override async onShutdown(): Promise<void> {}
 }
 
 /** Sets up the OpenTelemetry SDK, with access to the recorded metrics. */
 export function sdk() {
-  const reader = new AskedReader();
+  const reader = new OnDemandReader();
   const provider = new MeterProvider({ readers: [reader] });
   /**
    * Maps `name{attribute values}` to a counter's sum or a histogram's count. The `consumer`

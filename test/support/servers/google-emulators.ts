@@ -14,7 +14,7 @@ declare module 'vitest' {
 }
 
 /** Whether this run also uses Google's emulators. `npm test` uses only the embedded emulator. */
-const isAsked = () =>
+const usesGoogleEmulators = () =>
   process.env.TEST_TIER === 'search' ||
   process.env.EMULATORS === 'official' ||
   Boolean(process.env.CONFORMANCE);
@@ -34,7 +34,7 @@ export default async function setup(project: TestProject): Promise<() => Promise
     name: 'googlePubsub' | 'googleFirestore',
   ) => {
     project.provide(name, '');
-    if (!isAsked())
+    if (!usesGoogleEmulators())
       return console.log(`Google's ${service} emulator as referee: npm run test:search asks it.`);
     const found = installed[service];
     if ('missing' in found)

@@ -50,7 +50,7 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     const ptk = await connect({
       projectId,
       emulator,
-      log: shownOnFailure(),
+      log: logPrintedOnFailure(),
       ...databaseOptions(given.projectId ?? projectId),
       ...given,
     });
@@ -118,7 +118,7 @@ export async function createSubscription(
 }
 
 /** A logger that prints the toolkit's log only if the test fails. */
-function shownOnFailure(): Log {
+function logPrintedOnFailure(): Log {
   const lines: string[] = [];
   const at = (level: string) => (fields: object, text: string) =>
     void lines.push(`${Date.now()} ${level} ${text} ${JSON.stringify(fields)}`);

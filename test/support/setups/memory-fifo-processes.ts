@@ -81,7 +81,7 @@ export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
 }
 
 /** Makes a store call the given `park`, both for direct parking and with a cursor write. */
-function refusing(store: FifoStore, park = store.park): FifoStore {
+function withPark(store: FifoStore, park = store.park): FifoStore {
   const beside: FifoStore['beside'] = (change) => ({
     ...store.beside(change),
     async put(...args) {
@@ -115,7 +115,7 @@ export function fifoProcesses(early: FifoParts['early'] = 'nack') {
     dies = false,
     ...parts
   }: ProcessParts = {}) => {
-    const base = refusing(
+    const base = withPark(
       memoryFifoStore(system.clock, dies ? dying(store) : store, park),
       ownPark,
     );

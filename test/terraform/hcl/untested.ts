@@ -24,7 +24,7 @@ function expectedFailures({ tests }: Tree): readonly string[] {
 }
 
 /** The parts of a module that can reject an input, each with its number of conditions. */
-function refusing(
+function validatedItemsIn(
   module: Module,
 ): readonly { readonly name: string; readonly path: string; readonly conditions: number }[] {
   const validated = labelledIn(module, 'variable').map(({ name, path, body }) => ({
@@ -58,7 +58,7 @@ export function untested(tree: Tree): readonly string[] {
   if (tree.tests.length === 0) return [];
   const failing = expectedFailures(tree);
   return tree.modules.flatMap((module) =>
-    refusing(module).flatMap(({ name, path, conditions }) => {
+    validatedItemsIn(module).flatMap(({ name, path, conditions }) => {
       const runs = failing.filter((one) => one === `${module.folder} ${name}`).length;
       return runs < conditions
         ? [`${path}: ${name} has ${conditions} conditions; the tests expect ${runs} failures of it`]

@@ -108,7 +108,7 @@ export function createCloud(
   const resources = new Map<string, Resource>();
   const outside = new Map<string, Resource>();
   /** Deleted queues. Cloud Tasks does not allow a queue name to be reused for days. */
-  const tombstones = new Set<string>();
+  const deletedQueues = new Set<string>();
   const keyOf = (type: string, values: Values) => `${type} ${text(values.id)}`;
   function addOutside(type: string, values: Values) {
     const whole = withComputedValues(type, { id: unknown, ...values }, project());
@@ -131,7 +131,7 @@ export function createCloud(
     addOutside,
     create(type, values) {
       const key = keyOf(type, values);
-      if (tombstones.has(key))
+      if (deletedQueues.has(key))
         throw new ApiError(
           `400: a queue of the name ${text(values.id)} was deleted a short while ago`,
         );
@@ -159,7 +159,7 @@ export function createCloud(
       const resource = resources.get(key) ?? outside.get(key);
       resources.delete(key);
       outside.delete(key);
-      if (type === 'google_cloud_tasks_queue') tombstones.add(key);
+      if (type === 'google_cloud_tasks_queue') deletedQueues.add(key);
       if (!staysBehind(type, values)) return 'deleted';
       if (resource) outside.set(key, resource);
       return 'abandoned';

@@ -69,7 +69,7 @@ const defaults: Readonly<Record<string, Readonly<Record<string, Value>>>> = {
 };
 
 /** Maps each derived attribute to its source attribute. A change of the source changes both. */
-const following: Readonly<Record<string, string>> = {
+const derivedFrom: Readonly<Record<string, string>> = {
   effective_labels: 'labels',
   terraform_labels: 'labels',
 };
@@ -91,7 +91,7 @@ export function plan(type: string, block: Block, prior: Values | null, proposed:
     ...missing(defaults[type] ?? {}, proposed),
   });
   if (!prior) return { planned: filled, replace: [] };
-  const followers = Object.entries(following).filter(
+  const followers = Object.entries(derivedFrom).filter(
     ([name, leader]) => name in filled && !same(prior[leader], filled[leader]),
   );
   const planned = { ...filled, ...Object.fromEntries(followers.map(([name]) => [name, unknown])) };

@@ -34,15 +34,15 @@ export type Block = {
  * `{ "block": "list 0..1", "of": … }`, or `{ "computed": "list", "of": … }` for a read-only list of
  * objects.
  */
-type KeptMember =
+type MemberJson =
   | string
-  | { readonly block: string; readonly of: KeptBlock }
-  | { readonly computed: 'list' | 'set'; readonly of: KeptBlock };
-type KeptBlock = { readonly [name: string]: KeptMember };
-type Kept = {
-  readonly provider: KeptBlock;
-  readonly data: Readonly<Record<string, KeptBlock>>;
-  readonly resources: Readonly<Record<string, KeptBlock>>;
+  | { readonly block: string; readonly of: BlockJson }
+  | { readonly computed: 'list' | 'set'; readonly of: BlockJson };
+type BlockJson = { readonly [name: string]: MemberJson };
+type SchemaJson = {
+  readonly provider: BlockJson;
+  readonly data: Readonly<Record<string, BlockJson>>;
+  readonly resources: Readonly<Record<string, BlockJson>>;
 };
 
 export type Schema = {
@@ -57,13 +57,13 @@ export const googleSchema: Schema = readSchema(
 );
 
 /** @throws Error that names the malformed member */
-export function readSchema({ provider, data, resources }: Kept): Schema {
-  const all = (blocks: Readonly<Record<string, KeptBlock>>) =>
+export function readSchema({ provider, data, resources }: SchemaJson): Schema {
+  const all = (blocks: Readonly<Record<string, BlockJson>>) =>
     new Map(Object.entries(blocks).map(([type, kept]) => [type, readBlock(kept, type)]));
   return { provider: readBlock(provider, 'provider'), data: all(data), resources: all(resources) };
 }
 
-function readBlock(kept: KeptBlock, path: string): Block {
+function readBlock(kept: BlockJson, path: string): Block {
   const attributes = new Map<string, Attribute>();
   const blocks = new Map<string, NestedBlock>();
   for (const [name, member] of Object.entries(kept)) {

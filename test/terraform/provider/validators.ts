@@ -25,7 +25,7 @@ export const like =
       : undefined;
 
 /** Matches the random string that `mock_provider` generates for a computed attribute. */
-const madeUp = /^[a-z0-9]{8}$/;
+const mockValue = /^[a-z0-9]{8}$/;
 
 /**
  * A pattern constraint for a value that comes from another resource. Mock values are accepted,
@@ -34,7 +34,7 @@ const madeUp = /^[a-z0-9]{8}$/;
 export const takenFrom =
   (pattern: RegExp, about: string): Constraint =>
   (value) =>
-    madeUp.test(text(value)) ? undefined : like(pattern, about)(value);
+    mockValue.test(text(value)) ? undefined : like(pattern, about)(value);
 
 /** A range constraint for a duration in Google's format: seconds with the suffix `s`. */
 export const secondsFrom =

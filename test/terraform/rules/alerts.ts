@@ -68,7 +68,7 @@ const valuesAt = (comparisons: readonly Comparison[], path: string): readonly st
     .flatMap(({ values }) => values);
 
 /** Reports a filter that does not refer to a deployed resource. */
-function strangersIn(comparisons: readonly Comparison[], world: World): readonly string[] {
+function unknownResourcesIn(comparisons: readonly Comparison[], world: World): readonly string[] {
   const [type = 'nothing'] = valuesAt(comparisons, 'resource.type');
   const [label, kind = '', member = ''] = monitored[type] ?? [];
   if (!label) return [`${type} is no monitored resource of ours`];
@@ -134,10 +134,13 @@ const faultsIn = (watched: readonly Watched[], faults: Faults): readonly string[
   });
 
 /** Whether a filter selects audit logs of API calls, which identify resources by full name. */
-const isOfCalls = (comparisons: readonly Comparison[]): boolean =>
+const isAuditLogFilter = (comparisons: readonly Comparison[]): boolean =>
   valuesAt(comparisons, 'protoPayload.serviceName').length > 0;
 
-const callsOnStrangers = (comparisons: readonly Comparison[], world: World): readonly string[] =>
+const callsOnUnknownResources = (
+  comparisons: readonly Comparison[],
+  world: World,
+): readonly string[] =>
   valuesAt(comparisons, 'protoPayload.resourceName')
     .filter(
       (name) => !world.all('google_cloud_tasks_queue').some(({ values }) => values.id === name),
@@ -187,13 +190,13 @@ const queueAlerts = {
 } as const;
 
 /** The PromQL name prefix of a log-based metric. */
-const queried = (name: string): string =>
+const promqlPrefixOf = (name: string): string =>
   `logging_googleapis_com:user_${name.replaceAll(/\W/g, '_')}_`;
 
 const inPromql = (type: string): string => type.replace('/', ':').replaceAll(/[./]/g, '_');
 
 /** Whether a query uses a metric that `connect` exports, as the library module's queries do. */
-const isOfService = (query: string): boolean =>
+const usesServiceMetric = (query: string): boolean =>
   Object.keys(ownMetrics).some((name) => query.includes(`${name.replaceAll('.', '_')}{`));
 
 export const alertRules: readonly Rule[] = [
@@ -201,7 +204,7 @@ export const alertRules: readonly Rule[] = [
     name: 'every alert and chart is on a metric that there is, of something that is deployed',
     findings: (world) =>
       faultsIn([...thresholds(world), ...charts(world)], (comparisons, { aligner }) => [
-        ...strangersIn(comparisons, world),
+        ...unknownResourcesIn(comparisons, world),
         ...metricFaults(comparisons, aligner),
       ]),
   },
@@ -258,11 +261,11 @@ export const alertRules: readonly Rule[] = [
     findings: (world) => {
       const names = world
         .all('google_logging_metric')
-        .map(({ values }) => queried(textOf(values.name)));
+        .map(({ values }) => promqlPrefixOf(textOf(values.name)));
       return conditionsOf(world, 'condition_prometheus_query_language')
         .filter(
           ({ of }) =>
-            !isOfService(textOf(of.query)) &&
+            !usesServiceMetric(textOf(of.query)) &&
             !names.some((name) => textOf(of.query).includes(name)) &&
             !Object.keys(metrics).some((type) => textOf(of.query).includes(`${inPromql(type)}{`)),
         )
@@ -273,9 +276,9 @@ export const alertRules: readonly Rule[] = [
     name: 'every filter of logs finds what the deployables write',
     findings: (world) =>
       faultsIn(logs(world), (comparisons) =>
-        isOfCalls(comparisons)
-          ? callsOnStrangers(comparisons, world)
-          : [...strangersIn(comparisons, world), ...logFaults(comparisons)],
+        isAuditLogFilter(comparisons)
+          ? callsOnUnknownResources(comparisons, world)
+          : [...unknownResourcesIn(comparisons, world), ...logFaults(comparisons)],
       ),
   },
   {
@@ -311,7 +314,7 @@ export const alertRules: readonly Rule[] = [
         ),
       ];
       // The library module alerts only on a service's own gauges, and says so in its README.
-      if (watched.every(isOfService)) return [];
+      if (watched.every(usesServiceMetric)) return [];
       const isLogged = deployedIn(world).some(isRelease);
       const failing = (queue: Fields) =>
         `queue_id = "${textOf(queue.name)}" AND metric.type = "cloudtasks.googleapis.com/queue/task_attempt_count"`;

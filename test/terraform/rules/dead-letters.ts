@@ -11,7 +11,7 @@ import {
 /** Pub/Sub's service agent, which forwards dead letters and acks the originals. */
 const agent = /^serviceAccount:service-\d+@gcp-sa-pubsub\.iam\.gserviceaccount\.com$/;
 /** With a shorter retention, dead letters may expire before anyone inspects them. */
-const leastKeptSeconds = 7 * 86_400;
+const minRetentionSeconds = 7 * 86_400;
 
 const withDeadLetters = (world: World) =>
   world.all('google_pubsub_subscription').flatMap((subscription) => {
@@ -76,11 +76,12 @@ export const deadLetterRules: readonly Rule[] = [
         if (on.length === 0)
           return [`${topic} has no subscription: what is forwarded there is lost`];
         const keeps = on.some(
-          ({ values }) => (secondsOf(values.message_retention_duration) ?? 0) >= leastKeptSeconds,
+          ({ values }) =>
+            (secondsOf(values.message_retention_duration) ?? 0) >= minRetentionSeconds,
         );
         return keeps
           ? []
-          : [`${topic}: no subscription keeps messages for ${leastKeptSeconds}s or more`];
+          : [`${topic}: no subscription keeps messages for ${minRetentionSeconds}s or more`];
       }),
   },
   {

@@ -19,7 +19,7 @@ export type Need = { readonly role: string; readonly on: string };
  * For each role, the resource type of its grant and the attribute that names the target. All other
  * roles are granted on the project.
  */
-const placeOf: Readonly<Record<string, readonly [type: string, on: string]>> = {
+const grantTargets: Readonly<Record<string, readonly [type: string, on: string]>> = {
   'roles/cloudtasks.enqueuer': ['google_cloud_tasks_queue_iam_member', 'name'],
   'roles/cloudtasks.taskDeleter': ['google_cloud_tasks_queue_iam_member', 'name'],
   'roles/iam.serviceAccountUser': ['google_service_account_iam_member', 'service_account_id'],
@@ -40,7 +40,7 @@ function includes(condition: Fields | undefined, resource: string): boolean {
 
 /** Finds the grant that gives an account a role on a resource. */
 export function grantOf(world: World, { role, on }: Need, email: string): Applied | undefined {
-  const [type, member] = placeOf[role] ?? ['google_project_iam_member'];
+  const [type, member] = grantTargets[role] ?? ['google_project_iam_member'];
   return world
     .all(type)
     .filter(({ values }) => values.role === role && values.member === `serviceAccount:${email}`)
@@ -58,7 +58,7 @@ const roleOn: Readonly<Record<string, string>> = {
   google_service_account: 'roles/iam.serviceAccountUser',
 };
 /** A function's subscription and dead-letter topic are created after the function. */
-const madeLater = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
+const createdAfterFunction = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
 
 /** A deployable only accepts calls from draining queues, so it needs no role on them. */
 const callers = 'DRAINING_QUEUES';
@@ -86,7 +86,7 @@ function neededForPostgres({ environment }: Deployed): readonly Need[] {
 export function neededAtStart(deployed: Deployed): readonly Need[] {
   const { kind, environment, secrets } = deployed;
   const told = resourcesNamedBy(deployed).filter(
-    ({ variable }) => variable !== callers && !madeLater.includes(variable),
+    ({ variable }) => variable !== callers && !createdAfterFunction.includes(variable),
   );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
   // The tasks of a function with a sink call its own push endpoint.
@@ -110,7 +110,9 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
 }
 
 function neededLater(world: World, deployed: Deployed): readonly Need[] {
-  const told = resourcesNamedBy(deployed).filter(({ variable }) => madeLater.includes(variable));
+  const told = resourcesNamedBy(deployed).filter(({ variable }) =>
+    createdAfterFunction.includes(variable),
+  );
   // The delay function reads its subscription to find the topic that a message came from.
   const asked = deployed.kind === 'delay' ? pushedTo(world, deployed) : [];
   return [

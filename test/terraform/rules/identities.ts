@@ -3,9 +3,10 @@ import { grantOf } from './grants.ts';
 import { blockOf, hasWaitedFor, type Rule, textOf } from './world.ts';
 
 /** Roles that can be granted per resource, so a project-level grant is too broad. */
-const finer = /^roles\/(pubsub|storage|cloudtasks|run|secretmanager|iam|cloudfunctions)\./;
+const perResourceRoles =
+  /^roles\/(pubsub|storage|cloudtasks|run|secretmanager|iam|cloudfunctions)\./;
 /** Roles that are granted on the project, with a condition that names a single resource. */
-const conditioned = /^roles\/(datastore|cloudsql)\./;
+const conditionalRoles = /^roles\/(datastore|cloudsql)\./;
 /** Buckets that a service creates on first use, so no role can be granted on them in advance. */
 const laterBuckets = /^resource\.name\.startsWith\("projects\/_\/buckets\/gcf-v2-sources-"\)$/;
 
@@ -81,8 +82,9 @@ export const identityRules: readonly Rule[] = [
           laterBuckets.test(textOf(blockOf(values, 'condition')?.expression))
         )
           return [];
-        if (finer.test(role)) return [`${address}: ${role} can be granted on the one resource`];
-        return conditioned.test(role) && !blockOf(values, 'condition')
+        if (perResourceRoles.test(role))
+          return [`${address}: ${role} can be granted on the one resource`];
+        return conditionalRoles.test(role) && !blockOf(values, 'condition')
           ? [`${address}: ${role} needs a condition that names the database`]
           : [];
       }),

@@ -21,7 +21,7 @@ const signature = (
 
 const ofDelays = ['ptk-delays', 'ptk-payloads', 'ptk-lateness', 'ptk-dead-letters', 'ptk-services'];
 /** The collections in which each deployable writes records that a Firestore TTL must delete. */
-const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
+const ttlCollections: Readonly<Record<Deployable, readonly string[]>> = {
   dedup: ['ptk-dedup', 'ptk-duplicates', 'ptk-services', 'ptk-dead-letters', 'ptk-payloads'],
   route: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
   fifo: ['ptk-dedup', 'ptk-duplicates', 'ptk-outbox', 'ptk-services'],
@@ -35,7 +35,7 @@ const endingCollections: Readonly<Record<Deployable, readonly string[]>> = {
  * deployment uses.
  */
 export const endlessIn = ({ fieldOverrides }: Definitions): readonly string[] =>
-  [...new Set(Object.values(endingCollections).flat())]
+  [...new Set(Object.values(ttlCollections).flat())]
     .filter(
       (collection) =>
         !fieldOverrides.some(({ collectionGroup, ttl }) => collectionGroup === collection && ttl),
@@ -88,7 +88,7 @@ export const indexRules = (definitions: Definitions): readonly Rule[] => [
         .all('google_firestore_field')
         .filter(({ values }) => Array.isArray(values.ttl_config) && values.ttl_config.length > 0);
       const collections = deployedIn(world).flatMap(({ kind, environment }) =>
-        endingCollections[kind].map(
+        ttlCollections[kind].map(
           (collection) => `${environment.COLLECTION_PREFIX ?? ''}${collection}`,
         ),
       );

@@ -135,8 +135,8 @@ export const subscriptionRules: readonly Rule[] = [
         .filter(({ deployed }) => dedups(deployed))
         .flatMap(({ deployed, subscription, facts }) => {
           const options = {
-            leaseMs: inForce(dedupOptions.leaseMs, deployed),
-            ttlSeconds: inForce(dedupOptions.ttlSeconds, deployed),
+            leaseMs: effectiveValue(dedupOptions.leaseMs, deployed),
+            ttlSeconds: effectiveValue(dedupOptions.ttlSeconds, deployed),
           };
           const neededSeconds =
             facts.retentionSeconds + deadLetterSeconds(subscription, world) + day;
@@ -160,7 +160,7 @@ export const subscriptionRules: readonly Rule[] = [
       pushes(world)
         .filter(({ deployed }) => deployed.kind === 'fifo')
         .flatMap(({ deployed, subscription, facts }) => {
-          const leaseMs = inForce(fifoOptions.leaseMs, deployed);
+          const leaseMs = effectiveValue(fifoOptions.leaseMs, deployed);
           const early = deployed.environment.FIFO_EARLY === 'nack' ? 'nack' : 'park';
           const findings = checkFifoSubscription(facts, { early, leaseMs }).filter(
             ({ level }) => level === 'refuse',
@@ -174,7 +174,7 @@ export const subscriptionRules: readonly Rule[] = [
  * An option's effective value. An out-of-range value yields the default, because another rule
  * reports it.
  */
-function inForce(
+function effectiveValue(
   { env, min, max, default: otherwise }: NumberOption,
   { environment }: Deployed,
 ): number {
