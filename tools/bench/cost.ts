@@ -9,10 +9,12 @@ import { ways } from './cost/ways.ts';
 import { type Benchmark, type Figures, measureParts } from './measure/figures.ts';
 import { whole } from './measure/flags.ts';
 
-// Some thirty processes load the same clients.
+// About thirty processes load the same client libraries, so they share a compile cache.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 
-/** Documents written or deleted for one numbered message, in order and once. */
+/**
+ * The documents written or deleted for one numbered message that is delivered once and in order.
+ */
 const headlines = ways
   .filter(
     ({ store, order, delay, commitEvery }) =>

@@ -3,12 +3,15 @@ import { sides, startStack } from './delay/stack.ts';
 import { benchmarkOf, type Figures, median } from './measure/figures.ts';
 import { inTurn, ratioWithSpread } from './measure/rounds.ts';
 
-/** Of 4,000 messages: an even pace alone does not have V8 make its code within minutes. */
+/**
+ * Warm-up rounds of 4,000 messages. At a steady rate alone, V8 would not optimize the code within
+ * minutes.
+ */
 const warmUps = 4;
 
 type Part = (repeats: number) => Promise<Figures>;
 
-/** Over every message of every part. */
+/** The smallest lateness of any message in any part. */
 let earliestMs = Number.POSITIVE_INFINITY;
 
 /** Each part starts its own processes and ends them. */
@@ -46,7 +49,7 @@ function withFlow(measure: (flow: Flow, repeats: number) => Promise<Figures>): P
 }
 
 /**
- * From a message to its task and from the task to the message, the built deployables in processes
- * of their own.
+ * Measures delays from message to task and from task to message. Each built deployable runs in its
+ * own process.
  */
 export const benchmark = benchmarkOf(parts);

@@ -16,7 +16,7 @@ import { printMarkdown } from './measure/markdown.ts';
 // Every round starts a process that loads the same modules.
 process.env.NODE_COMPILE_CACHE ??= join(tmpdir(), `pubsub-toolkit-compiled-${process.getuid?.()}`);
 
-/** A part with the flags applied. */
+/** A part of the benchmark, with the command-line flags applied. */
 type Plan = Required<Part> & {
   readonly part: string;
   readonly warmUp: number;

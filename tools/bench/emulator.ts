@@ -60,5 +60,8 @@ async function besideGoogle(
   }
 }
 
-/** Speed and memory of our emulator, beside Google's where they are installed. */
+/**
+ * Speed and memory of the embedded emulator, compared with Google's emulators if they are
+ * installed.
+ */
 export const benchmark = benchmarkOf(parts);

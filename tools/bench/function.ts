@@ -73,7 +73,7 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
 
 const profiles = { start: printStartProfile, throughput: printLoadProfile };
 
-/** @throws for a name that none has */
+/** @throws for an unknown name */
 const named = <T>(what: string, all: Readonly<Record<string, T>>, names: readonly string[]) =>
   [...new Set(names)].map((name) => {
     const one = all[name];
@@ -83,8 +83,8 @@ const named = <T>(what: string, all: Readonly<Record<string, T>>, names: readonl
   });
 
 /**
- * Start, throughput and CPU of each deployable on each store, beside a bare function of the
- * framework.
+ * Start time, throughput and CPU time of each deployable on each store, compared with a bare
+ * function on the same framework.
  */
 export const benchmark: Benchmark = async (args) => {
   const { values } = parseArgs({

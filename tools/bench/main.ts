@@ -2,15 +2,15 @@ import { readdirSync } from 'node:fs';
 import type { Benchmark } from './measure/figures.ts';
 
 /**
- * `npm run bench -- NAME [options]`: one file here a benchmark, its parts in the folder of its
- * name.
+ * `npm run bench -- NAME [options]`. Each file in this folder is a benchmark, whose parts are in
+ * the folder of the same name.
  */
 const [name = '', ...args] = process.argv.slice(2);
 const names = readdirSync(import.meta.dirname)
   .filter((file) => file.endsWith('.ts') && file !== 'main.ts')
   .map((file) => file.slice(0, -'.ts'.length));
 
-// No metadata server answers here, and each process would ask for one as it starts.
+// There is no metadata server here, and each process would otherwise look for one at its start.
 process.env.METADATA_SERVER_DETECTION ??= 'none';
 
 if (names.includes(name)) {

@@ -33,8 +33,8 @@ async function msOf(work: () => Promise<unknown>): Promise<number> {
 }
 
 /**
- * From the publishing transaction to both handlers, beside a backlog and finished rows, and beside
- * ten times as many.
+ * The time from the publishing transaction to both handlers, with a backlog and finished rows in
+ * the tables, and then with ten times as many rows.
  */
 async function scale(setup: Setup): Promise<Figures> {
   const sideOf = async (name: string, times: number) => {
@@ -58,10 +58,7 @@ async function scale(setup: Setup): Promise<Figures> {
   };
 }
 
-/**
- * How long a relay takes for each entry of a backlog that is due, and of one that is ten times as
- * long.
- */
+/** A relay's time per entry for a due backlog, and for a backlog ten times as long. */
 async function drain(setup: Setup): Promise<Figures> {
   let round = 0;
   const sideOf = (count: number) => async () => {
@@ -108,7 +105,7 @@ async function size(setup: Setup): Promise<Figures> {
   for (let round = 0; round < 60; round++) {
     starts.push(new Date());
     await send(roundMessages / 5);
-    // Retention is at least days, so this stands in for the time that passes.
+    // Retention lasts for days, so this statement simulates the passing of time.
     for (const table of ['dedup', 'outbox', 'delays'])
       await pool.query(
         `UPDATE steady.${table} SET expires_at = now() WHERE expires_at > now() AND written_at < $1`,
@@ -136,8 +133,8 @@ export const benchmark: Benchmark = async (args) => {
     finished: { type: 'string', default: '50000' },
   } as const;
   const { values } = parseArgs({ args: [...args], options });
-  // Autovacuum wakes each minute by default; the load of `size` is that much shorter than a real
-  // one.
+  // Autovacuum runs each minute by default. Its interval is shortened here, because the load of
+  // `size` is much shorter than a real load.
   const server = await startPostgresServer({ durable: true, settings: { autovacuum_naptime: 2 } });
   const emulator = await startOurs([], []);
   process.env.PUBSUB_EMULATOR_HOST = emulator.addresses.pubsub;

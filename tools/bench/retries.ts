@@ -19,8 +19,8 @@ function heapMb(): number {
 
 /**
  * Subscribes.
- * @returns publishes messages that wait for a month or are done at once, and resolves once the
- * handler has seen them
+ * @returns a function that publishes messages, which wait for a month or finish at once, and
+ *   resolves once the handler has seen them
  */
 async function subscriber(ptk: Toolkit, name: string) {
   let left = 0;
@@ -38,8 +38,8 @@ async function subscriber(ptk: Toolkit, name: string) {
 }
 
 /**
- * The heap while `--waiting` messages wait for a retry, and how fast other messages are handled
- * beside them.
+ * The heap size while `--waiting` messages wait for a retry, and the throughput of other messages
+ * meanwhile.
  */
 export const benchmark: Benchmark = async (args) => {
   const options = {

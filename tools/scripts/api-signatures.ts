@@ -13,7 +13,7 @@ import {
 } from './api-sources.ts';
 import { optionTables } from './settings-read.ts';
 
-/** Users only pass values of these types on, so the reference omits their members. */
+/** Users only pass values of these types along, so the reference omits their members. */
 const opaqueTypes = ['Database'];
 
 /** A docstring with a deprecation tag, and all lines of the member below it. */

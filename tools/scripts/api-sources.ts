@@ -2,7 +2,7 @@ import { posix } from 'node:path';
 import { nameOf, nodesOf, type SyntaxNode, textOf } from '../../test/rules/source.ts';
 import { deprecationIn } from './api-docstrings.ts';
 
-/** Something that a file declares. */
+/** A declaration in a source file. */
 export type Declaration = {
   readonly name: string;
   readonly file: string;
@@ -12,7 +12,7 @@ export type Declaration = {
   readonly overloads: readonly SyntaxNode[];
   /** The docstring, or that of each overload, last first. */
   readonly docs: readonly string[];
-  /** What to use instead, if it is deprecated. */
+  /** The recommended replacement, if the declaration is deprecated. */
   readonly deprecation: string | undefined;
 };
 
@@ -69,7 +69,7 @@ function sourceOf(file: string): Source {
         isImport ? [specifier.local, specifier.imported] : [specifier.exported, specifier.local]
       ).map(nameOf);
       if (name === undefined || there === undefined) continue;
-      // What is imported and then exported under its own name comes from where it was imported.
+      // A name that is imported and then exported unchanged keeps the origin of its import.
       if (target !== undefined || name !== there)
         places.set(name, { file: target ?? file, name: there });
       if (!isImport)

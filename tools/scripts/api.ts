@@ -96,7 +96,7 @@ const internalMembers: Readonly<Record<string, readonly string[]>> = {
 const publicMembersOf = ({ name, file, node }: Declaration): readonly Member[] | undefined =>
   membersOf(file, node)?.filter((member) => !internalMembers[name]?.includes(member.name));
 
-/** These extend a type that has its own table, so they are shown as declared. */
+/** These types extend a type that has its own table, so they are shown as declared. */
 const extensions = ['EmulatorInUse', 'SentMessage', 'NamedStream', 'Forced'];
 
 const handler = 'handler: (message: Delivered, context: HandlerContext) => unknown';

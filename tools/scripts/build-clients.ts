@@ -7,7 +7,8 @@ const entries: Readonly<Record<ClientName, string>> = {
   auth: 'google-auth-library',
   firestore: '@google-cloud/firestore',
   pubsub: '@google-cloud/pubsub',
-  // `redis` adds the commands of Redis modules to this client, and we send none of them.
+  // `redis` only adds the commands of Redis modules to this client, and the toolkit sends none of
+  // them.
   redis: '@redis/client',
   tasks: './tools/scripts/build-tasks-entry.ts',
 };

@@ -6,11 +6,11 @@ const esmOnly = ['canonicalize', 'strip-json-comments'];
 
 /**
  * Converts the built library to CommonJS, for loaders that can neither require nor import an ES
- * module, such as Jest with its default settings. Node and bundlers take the ES modules for
+ * module, such as Jest with its default settings. Node and bundlers use the ES modules for
  * `require` too.
- * @param entries their paths in `dist`, without an extension
+ * @param entries the paths of the entry points in `dist`, without an extension
  * @param check code that runs first in each entry point
- * @returns the files that went into it
+ * @returns the input files of the build
  */
 export async function buildCommonJs(
   root: string,

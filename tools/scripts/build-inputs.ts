@@ -19,7 +19,7 @@ export function inputsDigest(root: string): string {
   return hash.digest('hex');
 }
 
-/** Records in a build which inputs it was made from. */
+/** Records the digest of the inputs in the build. */
 export const stampBuild = (dist: string, digest: string): void =>
   writeFileSync(join(dist, stampName), digest);
 

@@ -1,15 +1,15 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Licences that ask of a bundle no more than their text. */
+/** Licences whose only requirement for a bundle is to include the licence text. */
 const permissive = ['0BSD', 'Apache-2.0', 'BSD-2-Clause', 'BSD-3-Clause', 'ISC', 'MIT'];
 
 const preface =
   'This archive holds code of the packages below. The code is bundled without its comments, and is otherwise unmodified.';
 
 /**
- * Packages that come without a file of their licence. Its text stands in the notices all the same,
- * with other packages.
+ * The copyright lines of packages that have no licence file. The notices already contain the text
+ * of their licences, from other packages.
  */
 const copyrights: Readonly<Record<string, string>> = {
   '@google-cloud/pubsub-api': 'Copyright Google LLC',
@@ -20,8 +20,9 @@ const copyrights: Readonly<Record<string, string>> = {
 };
 
 /**
- * Name, version and licence of each package that one of these files belongs to.
- * @throws for a licence that is not known to allow bundling, and for a package that names no holder
+ * The name, version and licence of each package that contains one of these files.
+ * @throws for a licence that is not known to allow bundling, and for a package without a copyright
+ *   holder
  */
 export function noticesOf(files: readonly string[]): string {
   const folders = new Set(

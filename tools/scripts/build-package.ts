@@ -6,7 +6,7 @@ import { buildCommonJs } from './build-commonjs.ts';
 import { buildExpress } from './build-express.ts';
 import { noticesOf } from './build-notices.ts';
 
-/** Whether an import is of a package, or of Node, and no file of ours. */
+/** Whether an import refers to a package or a Node module, and not to a file of this project. */
 export const isPackage = (id: string): boolean => !id.startsWith('.') && !id.startsWith('/');
 
 const libraryGroup = {
@@ -15,7 +15,7 @@ const libraryGroup = {
     /\/src\/(shared\/(core|dedup|delay|fifo|outbox|backends\/transports)\/|runtime\/local\/across-copies|low-level\/(sequencer|publisher)|operator\/streams\/commands)/.test(
       path,
     ) &&
-    // These load other packages, or only `connect` needs them.
+    // These modules are excluded: they load other packages, or only `connect` needs them.
     !/\/src\/shared\/(core\/schemas|dedup\/keys|fifo\/(batch|replay|directives))\//.test(path),
 };
 
@@ -25,11 +25,10 @@ type Manifest = {
 };
 
 /**
- * Writes what users import and run into `dist/src/`, and the demo into `dist/demo/`.
- *
- * The modules that nearly every program loads are one file: a hundred files take six times as long
- * to import. Each module is in one file only, so that a class or a `WeakMap` is the same by
- * whichever entry point it is reached. Beside them stand the declarations, file by file.
+ * Writes the library and CLI into `dist/src/`, and the demo into `dist/demo/`. The modules that
+ * nearly every program loads form one file, because a hundred files take six times as long to
+ * import. Each module is in exactly one file, so that all entry points share the same classes and
+ * `WeakMap`s. The type declarations are written beside them, one per source file.
  */
 export async function buildPackage(root: string, dist: string): Promise<void> {
   const tsc = join(root, 'node_modules/typescript/bin/tsc');
@@ -60,7 +59,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     external: isPackage,
     plugins: [texts],
   });
-  // The first import is the first to run.
+  // The check of the Node version is the first import, so that it runs first.
   const checkFirst = ({ name }: RenderedChunk) =>
     library.includes(name)
       ? `import '${'../'.repeat(name.split('/').length - 2)}node-version.js';`
@@ -69,7 +68,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     dir: dist,
     format: 'esm',
     entryFileNames: '[name].js',
-    // What only the demo uses stays beside it, since the package does not contain it.
+    // Chunks that only the demo uses stay in its folder, which the package does not contain.
     chunkFileNames: ({ moduleIds }) =>
       `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
     codeSplitting: { groups: [libraryGroup] },
@@ -101,8 +100,8 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
 }
 
 /**
- * Files that a module reads by a relative path are written into it: users bundle the package too.
- * @param files gets their paths
+ * Inlines the files that a module reads by a relative path, because users may bundle the package.
+ * @param files receives the paths of the inlined files
  */
 function withTexts(code: string, folder: string, files: string[]): string {
   const inlined = code.replace(
@@ -119,9 +118,9 @@ function withTexts(code: string, folder: string, files: string[]): string {
 }
 
 /**
- * What an older Node lacks is asked for when a module runs, and no longer when it is linked: before
- * that nothing can run, the check of the version neither. Digests and ids are first asked for when
- * one is needed: Node's cryptography takes as long to load as all of the library.
+ * Replaces imports of some Node modules with look-ups at run time. On an older Node, a missing
+ * export would fail at link time, before the version check could run. `hash` and `randomUUID` load
+ * on first use, because `node:crypto` takes as long to load as the whole library.
  */
 const late = (code: string): string =>
   code.replace(
@@ -139,8 +138,8 @@ const late = (code: string): string =>
   );
 
 /**
- * One character beyond Latin, be it an ellipsis, and V8 keeps and reads the whole file at two bytes
- * a character.
+ * Escapes non-ASCII characters. A single character outside Latin-1, such as an ellipsis, makes V8
+ * store and read the whole file at two bytes per character.
  */
 const inLatin = (code: string): string =>
   code.replace(
@@ -148,7 +147,10 @@ const inLatin = (code: string): string =>
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,
   );
 
-/** For `import` and `require` alike, in a language that every Node reads. */
+/**
+ * Code that checks the Node version. It works with `import` and `require`, and uses only syntax
+ * that old versions can parse.
+ */
 function versionCheck(engines: string): string {
   const [, major, minor] = /^>=(\d+)\.(\d+)$/.exec(engines) ?? [];
   if (major === undefined)

@@ -21,13 +21,13 @@ import { noticesOf } from './build-notices.ts';
 import { buildPackage, isPackage } from './build-package.ts';
 
 /**
- * Builds the package into `dist/`, or the folder that is given, and each deployable into
- * `deploy/NAME/` and `deploy/NAME.zip` in there.
+ * Builds the package into `dist/` or the given folder, and each deployable into `deploy/NAME/` and
+ * `deploy/NAME.zip` inside that folder.
  */
 const root = join(import.meta.dirname, '../..');
 const target = resolve(process.argv[2] ?? join(root, 'dist'));
 /**
- * Built beside its place and then moved there: a process that runs from it never finds half of it.
+ * The build is written to a sibling folder and then moved, so that no process sees a partial build.
  */
 const dist = mkdtempSync(join(dirname(target), '.dist-'));
 chmodSync(dist, 0o755);
@@ -83,12 +83,12 @@ const deployables = [
 ];
 
 /**
- * Small packages that go into a deployable's own file. Copies of OpenTelemetry's API share one
- * global, so a user's SDK gets our numbers.
+ * Small packages that are inlined into a deployable's main file. Copies of OpenTelemetry's API
+ * share one global, so a user's SDK still receives the toolkit's metrics.
  */
 const inlined = ['@opentelemetry/api', 'canonicalize', 'croner', 'json-p3'];
 
-/** A zip holds local times and modes; fixed ones make the same source the same bytes. */
+/** A zip file stores local times and file modes. Fixed values make the archive reproducible. */
 const zipTime = '2020-01-01T00:00:00';
 
 // Read before the build, so that a file that changes meanwhile makes the build stale.
@@ -98,8 +98,8 @@ const clients = join(dist, clientsFolder);
 const inClients = await buildClients(root, clients);
 for (const deployable of deployables) await buildDeployable(deployable);
 rmSync(clients, { recursive: true });
-// The first `npx pubsub-toolkit` in a checkout builds too: what runs from the same build keeps its
-// folder.
+// The first `npx pubsub-toolkit` in a checkout also builds. An unchanged build is not replaced, so
+// that running processes keep their folder.
 if (!isSame(dist, target)) {
   const before = `${dist}-before`;
   if (existsSync(target)) renameSync(target, before);
@@ -163,7 +163,7 @@ async function buildDeployable({
     throw new Error(
       `${name} imports ${undeclared.join(', ')}, which its package.json does not declare`,
     );
-  // What is bundled is installed too: a module sink may import it.
+  // Bundled packages are also listed as dependencies, because a module sink may import them.
   const dependencies = Object.fromEntries(
     uses.map((id) => [id, tested[`node_modules/${id}`]?.version ?? '']),
   );

@@ -40,12 +40,12 @@ async function runTests(): Promise<readonly Outcome[]> {
   const cases = vitest.state.getTestModules().flatMap((module) => [...module.children.allTests()]);
   const errors = vitest.state.getUnhandledErrors();
   await vitest.close();
-  // An error outside of a test says that what was counted is not the whole; it is printed above.
+  // An error outside a test means that the results are incomplete. The error was printed above.
   if (errors.length > 0) process.exit(1);
   return cases.flatMap((test) => outcomeOf(test) ?? []);
 }
 
-/** The column as the file holds it, where this machine cannot fill it. */
+/** The existing column for Google's emulators, if they are not installed on this machine. */
 function googleColumnKept(): ReadonlyMap<number, string> | undefined {
   const missing = Object.values(findGoogleEmulators()).flatMap((found) =>
     'missing' in found ? found.missing : [],

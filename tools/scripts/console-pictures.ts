@@ -16,10 +16,10 @@ export const pictured = [
 export type Pictured = (typeof pictured)[number];
 
 export const pictureOf = (page: Pictured): string => at(`docs/images/console-${page}.png`);
-/** Of what source each picture was made. */
+/** The file that records the source digest of each screenshot. */
 export const pictureSources: string = at('docs/images/console.json');
 
-/** What every page is made of. */
+/** The source files that all pages share. */
 const common = ['look.css', 'layout.ts', 'view/parts.ts'];
 
 const files: Readonly<Record<Pictured, readonly string[]>> = {
@@ -37,7 +37,9 @@ const files: Readonly<Record<Pictured, readonly string[]>> = {
   once: ['failures'],
 };
 
-/** The digest of a page's source: a picture that was made of another one is out of date. */
+/**
+ * The digest of a page's source. A screenshot that was taken with another digest is out of date.
+ */
 export function sourceOf(page: Pictured): string {
   const digest = createHash('sha256');
   for (const file of [...common, ...files[page].map((name) => `pages/${name}.ts`)])

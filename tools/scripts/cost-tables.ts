@@ -36,7 +36,7 @@ const listed = (counts: Counts = {}) =>
 const rows = recorded
   .map(({ way, arrivals }) => ({ name: nameOf(way), ...way, ...arrivals }))
   .sort((left, right) => (left.name < right.name ? -1 : 1));
-/** The others combine these. */
+/** The basic configurations. All others are combinations of these. */
 const basic = rows.filter(
   ({ store = 'firestore', order, delay, commitEvery, waits }) =>
     !commitEvery && !waits && (store === 'firestore' || !(order || delay)),

@@ -47,7 +47,7 @@ export const options = Object.entries(optionTables).flatMap(([table, of]) =>
 );
 type Option = (typeof options)[number];
 
-/** The functions that take the options that no deployable reads. */
+/** For the option tables that no deployable reads, the functions that accept those options. */
 const takers: Readonly<Record<string, string>> = {
   dedupOptions: '`createDedup`, `createIdempotent`',
   versionedOptions: '`createVersioned`',

@@ -1,11 +1,11 @@
 /**
- * A grant of `terraform/` in words. The role stands in the code alone; `member` must be the code's
- * own expression.
+ * The description of an IAM grant in `terraform/`. The role is read from the Terraform code, and
+ * `member` must equal the expression there.
  */
 export type Grant = {
   /**
-   * Folder and address, as `modules/delay google_cloud_tasks_queue_iam_member.enqueuer`; `.` is the
-   * root.
+   * The folder and resource address, such as `modules/delay
+   * google_cloud_tasks_queue_iam_member.enqueuer`. The folder `.` is the root module.
    */
   readonly at: string;
   readonly member: string;

@@ -32,8 +32,8 @@ export async function readConfigurations(
 }
 
 /**
- * The resources of a type, or of all that its name matches, each with its folder (`.` for the
- * root), type and name.
+ * The resources whose type matches the pattern, each with its folder (`.` for the root), type and
+ * name.
  */
 export function resourcesOf(configurations: ReadonlyMap<string, Configuration>, type: RegExp) {
   return [...configurations].flatMap(([file, { resource = {} }]) =>

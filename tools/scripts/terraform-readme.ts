@@ -37,7 +37,7 @@ const blocksOf = (
       ),
     );
 
-/** Every variable of a module, and below an object its attributes. */
+/** Every variable of a module, with the attributes of each object variable below that variable. */
 function inputs(configurations: Configurations, module: Documented): readonly string[] {
   return blocksOf(configurations, module, 'variable').flatMap(({ name, body }) => {
     const type = String(body.type).replace(/^\$\{|\}$/g, '');
@@ -66,7 +66,7 @@ const outputs = (configurations: Configurations, module: Documented): readonly s
     row(code(name), String(body.description)),
   );
 
-/** What a grant is on, by the type of its resource. */
+/** The kind of resource that a grant applies to, by the grant's resource type. */
 const kinds: Readonly<Record<string, string>> = {
   google_artifact_registry_repository_iam_member: 'repository',
   google_cloud_run_v2_service_iam_member: 'Cloud Run service',
@@ -81,9 +81,9 @@ const kinds: Readonly<Record<string, string>> = {
 };
 
 /**
- * One row for each grant of the code.
- * @throws Error that names a grant which only one of the two has, or whose member is another one
- * there
+ * One table row for each grant in the Terraform code.
+ * @throws Error if a grant is only in the code or only in the descriptions, or its member differs
+ *   between them
  */
 export function grantRows(
   configurations: Configurations,
@@ -124,7 +124,7 @@ function roleOf({ role }: Body, at: string): string {
   return role;
 }
 
-/** The README of a module with its tables as the code has them. */
+/** The README of a module, with its tables regenerated from the Terraform code. */
 export function renderTerraformReadme(
   text: string,
   configurations: Configurations,
@@ -146,7 +146,7 @@ export function renderTerraformReadme(
   }, text);
 }
 
-/** Writes what is made of the code below `terraform/`. */
+/** Writes the generated files in `terraform/`. */
 export async function writeTerraform(): Promise<void> {
   writeFileSync(`${terraformFolder}settings.json`, renderSettings());
   const configurations = await readConfigurations();

@@ -5,14 +5,20 @@ import { delayOptions } from '../../src/shared/delay/options.ts';
 import { fifoOptions } from '../../src/shared/fifo/options.ts';
 import { outboxOptions } from '../../src/shared/outbox/options.ts';
 
-/** What a variable may hold, as `terraform/rules.tf` reads it; any text where nothing is said. */
+/**
+ * The values that a variable accepts, in the format that `terraform/rules.tf` reads. An empty
+ * object accepts any text.
+ */
 type Allowed =
   | { readonly one_of: readonly string[] }
   | { readonly range: readonly [number, number] }
   | { readonly pattern: string }
   | object;
 
-/** Texts that a deployable reads and that no resource follows from, so that a user may set them. */
+/**
+ * The text settings that a user may set, because a deployable reads them and no resource depends on
+ * them.
+ */
 const texts = {
   dedup: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+)$/,
   fifo: /^(CONSUMER|SINK_\w+|SUBSCRIPTION|ERROR_DETAILS|LOG_LEVEL|PROBE_TIMEOUT_MS|DEDUP_\w+|FIFO_\w+)$/,
@@ -32,12 +38,12 @@ const numbers: Readonly<Record<Configured, readonly OptionTable[]>> = {
   release: [delayOptions],
 };
 
-/** Follow from other variables of Terraform. */
+/** Settings that Terraform derives from other variables. */
 const computed = new Set(['DEDUP_TTL_SECONDS']);
 /** A route's guarantees or its `timeout_seconds` determine these. */
 const fixedOnRoutes = /^(FIFO_EARLY|DEDUP_(MODE|ON_OUTAGE|LEASE_MS|MAX_RUN_MS))$/;
 
-/** For each deployable the names that `var.settings` may hold, and what each may be. */
+/** For each deployable, the names that `var.settings` accepts, and their allowed values. */
 export function allowedSettings(): Readonly<Record<Configured, Readonly<Record<string, Allowed>>>> {
   const of = (deployable: Configured) => {
     const named = Object.entries(settings)

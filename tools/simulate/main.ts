@@ -38,7 +38,7 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
   --threads N           how many runs at a time; as many as there are cores by default
   --without PROTECTION  remove one protection and search for a failing run; an unknown name lists them all`;
 
-/** A thread is slow until V8 has compiled what it runs. */
+/** Seeds run in large batches, because a new thread is slow until V8 has compiled its code. */
 const seedsAtOnce = 2_500;
 /** Shares no factor with the periods by which a seed selects its scenario and setup. */
 const mixedEvery = 5;
@@ -171,7 +171,7 @@ async function proof({
   const situations = new Map<string, Tested>();
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
-    // By the clock, so that no two such runs are the same.
+    // A timed search starts at a seed taken from the clock, so that each search tries new seeds.
     const first = minutes === undefined ? firstSeed : Date.now();
     const isLeft = (from: number) =>
       minutes === undefined ? from < first + seeds : performance.now() < untilMs;

@@ -46,22 +46,22 @@ import { planOf as teamsPlanOf } from './scenarios/teams/plan.ts';
 import { simulate as simulateTeams } from './scenarios/teams/run.ts';
 import { situations } from './scenarios/teams/situations.ts';
 
-/** What one run showed. */
+/** The results of one run. */
 export type Report = {
   readonly messages: number;
   readonly kills: number;
   readonly faults: number;
   readonly checks: readonly (Checked & { readonly row: string })[];
-  /** How often each situation came about. */
+  /** How often each situation occurred. */
   readonly situations: Readonly<Record<string, number>>;
   readonly story: readonly string[];
 };
 
 export type Scenario = {
-  /** The promises that it checks. */
+  /** The guarantees that the scenario checks. */
   readonly rows: readonly string[];
   run(seed: number, isTold?: boolean, release?: MixedRelease): Promise<Report>;
-  /** The story of the shortest run that breaks a promise as this seed does. */
+  /** The timeline of the shortest run that violates the same guarantee as this seed. */
   shortestStory(seed: number, row: string, release?: MixedRelease): Promise<readonly string[]>;
 };
 

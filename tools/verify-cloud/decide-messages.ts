@@ -40,9 +40,9 @@ const inOrder = (path: Path, by: 'ordering key' | 'stream', place: number): Mess
  * messages in another order. The last message is due last, so duplicates arrive before the check.
  */
 export const messages = {
-  /** Its publish time shows Google's clock. */
+  /** The publish time of this message shows Google's clock. */
   first: [{ key: 'first', path: 'route' }],
-  /** These need every remaining grant, and start every instance. */
+  /** These messages need every remaining grant, and start every instance. */
   firstDelayed: [
     { key: 'first-wake-up', path: 'route', delayMs },
     { key: 'first-release', path: 'handler', delayMs },
@@ -102,7 +102,7 @@ export function judge(sent: readonly Sent[], calls: readonly Call[], limitMs: nu
     if (!call) return { violations: [`${key} did not arrive`], latenessMs: 0 };
     const earlier = distinct.filter((other) => precedes(other, message));
     const overtaken = earlier.filter((other) => (callsOf(other)[0]?.atMs ?? Infinity) > call.atMs);
-    // A message is not late while its predecessors are not due.
+    // A message does not count as late before its predecessors are due.
     const latenessMs = call.atMs - Math.max(dueAtMs, ...earlier.map((other) => other.dueAtMs));
     const isEarly = message.delayMs !== undefined && call.atMs < dueAtMs - clockToleranceMs;
     const violations = [

@@ -4,7 +4,8 @@ import { median } from '../measure/figures.ts';
 export type Job = { readonly index: number; readonly stream: string };
 
 /**
- * One way from a publisher to a handler. `name` is new in each round, and names its topic or queue.
+ * One delivery path from a publisher to a handler. `name` is new in each round, and names the topic
+ * or queue.
  */
 export type Side = {
   readonly isOrdered: boolean;
@@ -19,8 +20,8 @@ const stallMs = 60_000;
 let rounds = 0;
 
 /**
- * Opens a side for one round, and then checks that each message ran once, and that an ordered side
- * kept each publisher's order in each stream.
+ * Opens a side for one round. Afterwards, checks that each message ran once, and that an ordered
+ * side kept each publisher's order in each stream.
  */
 async function checked<T>(
   side: Side,
@@ -69,8 +70,8 @@ async function checked<T>(
 type Round = { send(index: number): Promise<unknown>; untilHandled(count: number): Promise<void> };
 
 /**
- * Messages a second, from the first publish to the last handler. Each publisher awaits a message
- * before it sends the next.
+ * Messages per second, from the first publish to the last handler. Each publisher awaits a message
+ * before sending the next.
  */
 export const throughput = (side: Side, messages: number, streams: number): Promise<number> =>
   checked(side, streams, async ({ send, untilHandled }) => {
@@ -82,7 +83,7 @@ export const throughput = (side: Side, messages: number, streams: number): Promi
     return (messages * 1_000) / (performance.now() - startMs);
   });
 
-/** The median ms from the publish of a lone message to its handler. */
+/** The median time in ms from publishing a single message to the call of its handler. */
 export const loneMs = (side: Side, messages = 60): Promise<number> =>
   checked(side, 1, async ({ send, untilHandled }) => {
     const times: number[] = [];

@@ -49,7 +49,7 @@ const subscriberProcesses = (count: number): Side => ({
   },
 });
 
-/** Three subscriber processes beside one, with handlers of a second. */
+/** Compares three subscriber processes with a single process. Each handler takes one second. */
 export async function processes({ repeats }: { readonly repeats: number }): Promise<Figures> {
   const rateOf = (count: number) =>
     throughput(subscriberProcesses(count), count * messagesPerProcess, 1);
@@ -69,13 +69,13 @@ export async function processes({ repeats }: { readonly repeats: number }): Prom
 }
 
 /**
- * Documents read for a message of a transaction, while the instances of a service take turns at
- * publishing 20 a second.
+ * The document reads per message published in a transaction. `count` instances of a service take
+ * turns to publish 20 messages per second.
  */
 async function readsPerMessage(count: number, messages = 200): Promise<number> {
   const emulator = await startEmulator();
   const before = { ...process.env };
-  // By its addresses, as for an emulator in another process.
+  // The instances connect through the emulator's addresses, as if it ran in another process.
   Object.assign(process.env, emulator.env);
   const instances = await Promise.all(Array.from({ length: count }, () => connect({ projectId })));
   try {
@@ -113,7 +113,9 @@ export const instances = async (): Promise<Figures> => ({
   readsWithEightInstances: await readsPerMessage(8),
 });
 
-/** The heap of a subscriber that works off a backlog, after so many messages each. */
+/**
+ * The heap sizes of a subscriber that drains a backlog, measured at each message count in `counts`.
+ */
 async function heapsWithBacklog(backlog: number, counts: readonly number[]): Promise<number[]> {
   const name = `backlog${backlog}`;
   const pubsub = new PubSub({ projectId });

@@ -7,15 +7,18 @@ const isSuspended: Int32Array = isMainThread
   ? new Int32Array(new SharedArrayBuffer(4))
   : workerData.isSuspended;
 
-/** Lets all links forward at once, until the returned function is called. Call it while they are idle. */
+/**
+ * Turns off the latency of all links until the returned function is called. Call this while the
+ * links are idle.
+ */
 export function suspendLatency(): () => void {
   Atomics.store(isSuspended, 0, 1);
   return () => void Atomics.store(isSuspended, 0, 0);
 }
 
 /**
- * @returns an address on which the server at `address` answers `roundTripMs` later; `address`
- * itself for 0
+ * @returns the address of a proxy to `address` that adds `roundTripMs` of latency, or `address`
+ *   itself if the latency is 0
  */
 export async function slowLink(address: string, roundTripMs: number): Promise<string> {
   if (roundTripMs === 0) return address;
@@ -33,7 +36,7 @@ export async function slowUrl(url: string, roundTripMs: number): Promise<string>
   return slow.href;
 }
 
-/** Timers of one length fire in the order in which they were set. */
+/** The order is kept, because timers of equal duration fire in the order in which they were set. */
 function forward(from: Socket, to: Socket, delayMs: number): void {
   from.on('data', (chunk) =>
     Atomics.load(isSuspended, 0) ? to.write(chunk) : setTimeout(() => to.write(chunk), delayMs),

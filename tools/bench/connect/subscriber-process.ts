@@ -2,8 +2,8 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../../src/entry/index.ts';
 import { projectId } from './sides.ts';
 
-// A subscriber with default settings. It tells its parent each message that it has handled, and its
-// heap when asked.
+// A subscriber with default settings. It reports each handled message to its parent process, and
+// its heap size on request.
 
 const [name = '', handlerMs] = process.argv.slice(2);
 const ptk = await connect({ projectId });

@@ -4,7 +4,9 @@ import { figureName, type WorkerRow, workerCounts, workerRows } from './workers/
 
 // Prints the figures of `connect` as Markdown tables.
 
-/** By unit: a label, and the names of a figure, its baseline and their ratio. */
+/**
+ * The table rows for each unit: a label, and the names of a figure, its baseline and their ratio.
+ */
 const comparisons = {
   Milliseconds: [
     [

@@ -14,7 +14,7 @@ const earlyMessages = 9;
 const awaitedMessages = 50;
 const togetherMessages = 300;
 
-/** What their messages share depends on the pace. */
+/** The arrival patterns whose cost depends on timing, because their messages share operations. */
 export const bursts: readonly Arrival[] = ['oneByOne', 'together'];
 
 export function arrivalsOf({ via, store, order, delay, waits }: Way): Arrival[] {
@@ -22,12 +22,12 @@ export function arrivalsOf({ via, store, order, delay, waits }: Way): Arrival[] 
   if (delay)
     return order && store === 'firestore' ? [...ofAll, 'large', 'together'] : [...ofAll, 'large'];
   if (!order) return ofAll;
-  // The others park an early message at once.
+  // The other configurations park an early message at once.
   const early: Arrival[] = via === 'connect' || waits ? ['early', 'parked'] : ['early'];
   return [...ofAll, ...early, 'lone', ...bursts];
 }
 
-/** Two decimals, whole bytes, and nothing of what is 0. */
+/** Rounds counts to two decimals and bytes to integers, and omits zeros. */
 function tidy(counts: Counts): Counts {
   const rounded = Object.entries(counts).map(
     ([name, count]) => [name, Number(count.toFixed(name.includes('Bytes') ? 0 : 2))] as const,
@@ -36,8 +36,8 @@ function tidy(counts: Counts): Counts {
 }
 
 /**
- * Sends a first message, which opens connections and the stream.
- * @returns what counts a message for each way in which it may arrive
+ * Sends a first message, which opens the connections and the stream.
+ * @returns a function that counts the operations per message for an arrival pattern
  */
 export async function warmedUp(
   rig: Rig,
@@ -47,7 +47,9 @@ export async function warmedUp(
   const { publish, flush, handled } = rig.program;
   const { faults, pubsub } = rig.meters.emulator;
 
-  /** The mean. Of reads the median, since a relay's poll may fall into a step. */
+  /**
+   * The mean counts per step. Reads use the median, because a relay's poll may occur during a step.
+   */
   const inSteps = async (step: (index: number) => Promise<unknown>): Promise<Counts> => {
     const steps: Counts[] = [];
     for (let index = 0; index < repeats; index++) steps.push(await rig.count(() => step(index)));
@@ -62,7 +64,7 @@ export async function warmedUp(
     );
   };
 
-  /** One message is `lateMs` late, and those behind it come one by one meanwhile. */
+  /** Delays one message by `lateMs`, while the following messages arrive one by one. */
   const overtaking = async (lateMs: number): Promise<Counts> => {
     const counts = await rig.count(async () => {
       const handledBefore = handled().length;
@@ -118,7 +120,7 @@ export async function warmedUp(
     },
     parked: () => overtaking(7_000),
     async together() {
-      // A publisher that was made anew to flush it does not know the stream yet.
+      // Flushing may have replaced the publisher, and a new publisher does not know the stream yet.
       await rig.count(() => publish(draft(stream)));
       const drafts = Array.from({ length: togetherMessages }, () =>
         draft(stream, { delayMs: 3_000 }),

@@ -13,10 +13,12 @@ import { arrivalsOf, bursts, warmedUp } from './arrivals.ts';
 import { startProgram } from './programs.ts';
 import { openRig } from './rig.ts';
 
-/** Rounds of single messages mostly wait, so several ways have theirs side by side. */
+/**
+ * Rounds of single messages are mostly idle, so several configurations are counted concurrently.
+ */
 const waysAtOnce = 8;
 
-/** Counts and prints each way. A burst has the machine alone. */
+/** Counts and prints the operations of each configuration. Bursts are counted one at a time. */
 export async function countWays(ways: readonly Way[], repeats: number): Promise<CountedWay[]> {
   const counted: CountedWay[] = [];
   for (let from = 0; from < ways.length; from += waysAtOnce) {

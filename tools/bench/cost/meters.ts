@@ -6,18 +6,18 @@ import indexes from '../../../terraform/firestore.indexes.json' with { type: 'js
 import { startRedisServer } from '../../../test/support/servers/redis-server.ts';
 import type { Servers } from './programs.ts';
 
-/** Servers that count what is asked of them. */
+/** Servers that count the operations that they receive. */
 export type Meters = {
   readonly emulator: Emulator;
   readonly servers: Servers;
   /** Operations since the start. */
   operations(): Counts;
-  /** Those, and what is stored now. */
+  /** The operations since the start, and the amount of stored data. */
   read(): Promise<Counts>;
   close(): Promise<void>;
 };
 
-/** Statistics and the registry, which a process writes by the clock and not by the message. */
+/** Statistics and the registry, which a process writes periodically and not per message. */
 const statistics = /ptk[-:](duplicates|lateness|services)/;
 
 /** The records in `ptk-relays` that are written for a start, sweep or close, and not for a message. */
@@ -77,8 +77,8 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
 }
 
 /**
- * In a line of MONITOR: what a script calls inside the server, what keeps a connection alive, and
- * what `caughtUp` and `bytes` ask.
+ * Lines of Redis MONITOR that are not counted: calls made inside a script, keep-alive pings, and
+ * the commands of `caughtUp` and `bytes`.
  */
 const noCallForMessage = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|echo|keys|memory)"/i;
 

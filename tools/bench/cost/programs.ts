@@ -31,10 +31,10 @@ export type Draft = {
   readonly deliverAtMs?: number;
 };
 
-/** A publisher and a subscriber, as a user of one way writes or deploys them. */
+/** The publisher and subscriber of one configuration, as a user would write or deploy them. */
 export type Program = {
   publish(...drafts: readonly Draft[]): Promise<unknown>;
-  /** Has the publisher write what it would once its streams have rested. */
+  /** Makes the publisher perform the writes that it defers until its streams are idle. */
   flush(): Promise<unknown>;
   /** The key of each run of the handler so far. */
   handled(): readonly string[];
@@ -42,12 +42,15 @@ export type Program = {
 };
 
 /**
- * The variables of an emulator, `REDIS_URL` where the way needs one, and any settings that differ
- * from the defaults.
+ * The environment: an emulator's variables, `REDIS_URL` if the configuration needs Redis, and any
+ * settings that differ from the defaults.
  */
 export type Servers = Readonly<Record<string, string>>;
 
-/** Each is a topic and its subscription: the handler's, and that of the delay function. */
+/**
+ * Each name is used for a topic and its subscription: `final` for the handler, and `delayed` for
+ * the delay function.
+ */
 export const names = { final: 'final', delayed: 'delayed' } as const;
 
 export const firstTopicOf = ({ via, delay }: Way): string =>
@@ -56,7 +59,9 @@ export const firstTopicOf = ({ via, delay }: Way): string =>
 export const startProgram = (way: Way, servers: Servers): Promise<Program> =>
   ({ connect: connected, library: byHand, functions: deployed })[way.via](way, servers);
 
-/** Several emulators run at once, so the variable of this process names none. */
+/**
+ * Several emulators run at once, so the address comes from the argument and not from `process.env`.
+ */
 function firestoreOf({ FIRESTORE_EMULATOR_HOST: host }: Servers) {
   if (!host) throw new Error('no emulator of Firestore is named');
   return firestoreClient({ projectId, host, ssl: false });
@@ -83,7 +88,7 @@ async function connected(
     { projectId, log, firestore, redis, store: store === 'inbox' ? 'firestore' : store },
     servers,
   );
-  // Only `close` flushes a connection, so the compact publisher has one of its own.
+  // Only `close` flushes a connection, so the compact publisher has a separate connection.
   const openCompact = () =>
     openToolkit({ projectId, log, firestore, numbering: 'compact', relay: false }, servers);
   let compact = order === 'compact' ? await openCompact() : undefined;
@@ -109,7 +114,7 @@ async function connected(
     },
     async close() {
       await Promise.all([ptk.close(), compact?.close()]);
-      // The relay may be opening a listen.
+      // The relay may still be opening a Firestore listener.
       await pause(50);
       await firestore.terminate();
       redis?.destroy();
@@ -185,7 +190,7 @@ const settingsOf = ({ store, delay, waits }: Way) => ({
   }),
 });
 
-/** The built functions and the release, each a process. */
+/** Starts the built functions and the release service, each in its own process. */
 async function deployed(way: Way, servers: Servers): Promise<Program> {
   const { pubsub, publish, flush, closeAfter } = await openPublisher(way, servers);
   const env = { ...servers, ...settingsOf(way) };

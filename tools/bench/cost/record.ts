@@ -4,8 +4,8 @@ import { type CountedWay, countedIn } from '../../../src/cli/plan/ways.ts';
 import { ways } from './ways.ts';
 
 /**
- * Rewrites the table of `pubsub-toolkit plan`, a line for each way and arrival. Ways that were not
- * counted now keep their rows.
+ * Rewrites the cost table of `pubsub-toolkit plan`, with one row per configuration and arrival
+ * pattern. Configurations that this run did not count keep their rows.
  */
 export function record(counted: readonly CountedWay[]): void {
   const rows = ways

@@ -6,24 +6,24 @@ import { until } from '../../../test/support/time/until.ts';
 import { type Meters, startMeters } from './meters.ts';
 import type { Draft, Program, Servers } from './programs.ts';
 
-/** One way of use on servers of its own. */
+/** One configuration of the toolkit, running on dedicated servers. */
 export type Rig<Started extends Program = Program> = {
   readonly program: Started;
   readonly way: Way;
   readonly meters: Meters;
-  /** The next message of a stream; from now on the handler is expected to get it. */
+  /** Creates the next message of a stream, and expects the handler to receive that message. */
   draft(stream: string, how?: { readonly bytes?: number; readonly delayMs?: number }): Draft;
   /**
-   * Resolves once the condition holds and nothing more is asked of a server, at so many looks in a
-   * row.
+   * Resolves once the condition holds and the servers have received no request for `quietLooks`
+   * consecutive polls.
    */
   rest(condition: () => boolean, quietLooks?: number): Promise<void>;
   /**
-   * What `work` costs, until every message is handled and acked.
-   * @throws unless each ran once, and those of a stream in order
+   * The operations that `work` causes, until every message is handled and acked.
+   * @throws unless each message ran once, and each stream ran in order
    */
   count(work: () => Promise<unknown>): Promise<Counts>;
-  /** @throws where documents were changed that no count has */
+  /** @throws if a document change was not included in any count */
   close(): Promise<void>;
 };
 
@@ -34,10 +34,10 @@ export const changesOf = (counts: Counts): number =>
   total(counts, 'writes') + total(counts, 'deletes');
 
 /**
- * @param time makes the counts of single messages independent of the machine's speed: a round then
- * ends when the servers hold no unfinished work, and the emulator's clock stands still while a
- * message is without an ack. Without it, a round also waits until the servers have been quiet for a
- * moment.
+ * @param time a manual clock, which makes the counts of single messages independent of the
+ *   machine's speed. A round then ends when the servers hold no unfinished work, and the emulator's
+ *   clock stands still while a message is unacked. Without this clock, a round also waits until the
+ *   servers have been quiet for a moment.
  */
 export async function openRig<Started extends Program>(
   way: Way,
@@ -91,9 +91,9 @@ export async function openRig<Started extends Program>(
     meters,
     program,
     rest,
-    // The delay function makes no task of what is due within 250 ms.
+    // The delay function creates no task for a message that is due within 250 ms.
     draft(stream, { bytes = 100, delayMs = way.via === 'functions' ? 600 : 300 } = {}) {
-      // As long as a UUID.
+      // The key has the length of a UUID.
       const key = `${stream}/${String(expected.length).padStart(35 - stream.length, '0')}`;
       expected.push(key);
       return {

@@ -1,6 +1,6 @@
 import { attribute, type Message } from '../../../src/shared/core/message.ts';
 
-/** The handler of the functions: a line for each run, and no call of a service. */
+/** The handler module of the functions. It prints a line for each run, and calls no service. */
 export default async function report({ attributes }: Message): Promise<void> {
   console.log(JSON.stringify({ handled: attributes[attribute.key] }));
 }

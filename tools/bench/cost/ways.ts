@@ -6,8 +6,8 @@ const on = (named: readonly (typeof stores)[number][], way: Way): Way[] =>
 const inFirestore = ['firestore', 'inbox'] as const;
 
 /**
- * Every setting that a way does not name is the default. Ways whose rounds take equally long stand
- * together.
+ * The configurations to count. Omitted settings have their defaults. Configurations whose rounds
+ * take equally long are adjacent.
  */
 export const ways: readonly Way[] = [
   ...on(stores, { via: 'connect', order: 'outbox' }),

@@ -7,46 +7,49 @@ import type { Measure } from '../measure/rounds.ts';
 import { queues, type Side, type Stack } from './stack.ts';
 
 export type Flow = {
-  /** Messages a second from their publish to the last task; the queues are paused meanwhile. */
+  /**
+   * Messages per second, from publishing until the last task exists. The queues are paused
+   * meanwhile.
+   */
   readonly enqueue: Readonly<Record<Side, Measure>>;
   /**
-   * Of the tasks of the enqueue before it, all of them due: how many a second, from the start of
-   * the queues, came to the final topic.
+   * Messages per second that reach the final topic once the queues resume. Uses the tasks of the
+   * preceding `enqueue`, which are all due.
    */
   readonly release: Measure;
-  /** How late the 99th of 100 messages was published that come and fall due at an even pace. */
+  /** The 99th percentile of lateness, for messages that arrive and become due at a steady rate. */
   readonly latenessP99: Readonly<Record<Side, Measure>>;
   /**
-   * Of each such round: how busy the machine's cores were while messages both came and fell due.
-   * Near 1 they wait for a core.
+   * For each lateness round, the CPU utilization while messages were both arriving and becoming
+   * due. A value near 1 means that they waited for a core.
    */
   readonly busyShares: Readonly<Record<Side, readonly number[]>>;
-  /** The smallest publish time − due time of all messages up to now. */
+  /** The smallest lateness (publish time minus due time) of all messages so far. */
   earliestMs(): number;
 };
 
-/** Longer than what a function holds itself. */
+/** Longer than the delays that a function waits out without a task. */
 const delayMs = 2_000;
 const burst = 4_000;
 const perRequest = 100;
 const paced = 2_000;
 const pacePerSecond = 200;
-/** What a publisher's client sends at once of 200 a second, which gathers them for 10 ms. */
+/** The batch size of a publisher's client at 200 messages per second, with batches of 10 ms. */
 const perPace = 2;
 
 /**
- * A function's server takes 511 new connections at once; beyond them a push waits for TCP to ask
- * again, for seconds.
+ * A function's server accepts 511 new connections at once. Further pushes wait for seconds, until
+ * TCP retries the connection.
  */
 const mostPushed = 400;
 
-/** Each look costs what two messages cost. */
+/** Each poll costs as much as two messages. */
 const pollMs = 20;
 const mostMs = 120_000;
 
 /**
- * Each message goes the whole way, and every round is checked: each is released once, and none
- * before it is due.
+ * Sends messages through the whole delay path. Every round checks that each message is released
+ * once, and not before its due time.
  */
 export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
   const delayed = new Set<string>();
@@ -72,7 +75,10 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     }
   };
 
-  /** Takes what was released, and compares it with what was delayed; how late each was. */
+  /**
+   * Pulls the released messages and compares them with the delayed messages. Returns their
+   * lateness.
+   */
   const drained = async (): Promise<number[]> => {
     const subscription = pubsub.subscription('final');
     const latenesses: number[] = [];

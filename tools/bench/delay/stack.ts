@@ -15,12 +15,15 @@ import { type Ours, startOurs } from '../emulator/servers.ts';
 export const projectId = 'bench';
 const location = `projects/${projectId}/locations/local`;
 
-/** A queue dispatches 500 a second at most, so these are never what a release waits for. */
+/**
+ * A queue dispatches at most 500 tasks per second. With four queues, that limit is not the
+ * bottleneck.
+ */
 export const queues = [1, 2, 3, 4].map((queue) => `${location}/queues/delay-${queue}`);
-/** Of a queue under way at once; all of them together are more than one process has use for. */
+/** The limit per queue. All queues together allow more dispatches than one process can use. */
 const concurrentDispatches = 50;
 
-/** Which function a message goes to: without a ledger, or with one for every message. */
+/** The two delay functions: without a ledger, and with a ledger entry for every message. */
 export const sides = ['plain', 'ledger'] as const;
 export type Side = (typeof sides)[number];
 export type Process = Side | 'appEngine' | 'emulator';
@@ -29,21 +32,21 @@ export type Stack = {
   readonly pubsub: PubSub;
   readonly tasks: CloudTasksClient;
   /**
-   * Straight on HTTP/2: Google's client would take a tenth of the cores that the measured processes
-   * share.
+   * Publishes directly over HTTP/2. Google's client would use a tenth of the CPU that the measured
+   * processes share.
    */
   publish(side: Side, messages: readonly OutgoingMessage[]): Promise<unknown>;
-  /** Every message that a subscription has not had acked. */
+  /** The number of unacked messages in the subscriptions. */
   backlog(): Promise<number>;
   stop(): Promise<void>;
 };
 
 /**
- * The emulator, a function for each side and the App Engine app, each a process of its own; the
- * topics named as the sides push to the functions, and what is released waits in the subscription
- * `final`.
+ * Starts the emulator, a function for each side and the App Engine app, each in its own process.
+ * The topics named after the sides push to the functions. Released messages wait in the
+ * subscription `final`.
  *
- * @param inspectPorts where a process takes a debugger
+ * @param inspectPorts the debugger port of each process
  */
 export async function startStack(
   inspectPorts: Partial<Readonly<Record<Process, number>>> = {},

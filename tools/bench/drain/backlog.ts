@@ -1,5 +1,5 @@
 export type Backlog = {
-  /** New in each round. It names the topic, subscription or queue. */
+  /** The name of the topic, subscription or queue, which is new in each round. */
   readonly name: string;
   readonly messages: number;
   readonly streams: number;
@@ -20,7 +20,7 @@ export function* chunksOf({ messages }: Backlog): Generator<Job[]> {
 
 export const keyOf = ({ name }: Backlog, id: number): string => `${name}-${id}`;
 
-/** Streams take turns, so each is spread over the whole backlog. */
+/** The streams are interleaved, so each stream is spread over the whole backlog. */
 export const positionOf = ({ name, streams }: Backlog, id: number) => ({
   stream: `${name}-${id % streams}`,
   sequence: Math.floor(id / streams) + 1,

@@ -8,7 +8,7 @@ import { toolkit } from './sides/toolkit.ts';
 import { firestoreStore, postgresStore, redisStore } from './stores.ts';
 
 export type Row = {
-  /** For `--side`. */
+  /** The name that `--side` selects. */
   readonly name: string;
   readonly label: string;
   readonly side: Side;

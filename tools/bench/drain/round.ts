@@ -17,7 +17,7 @@ export type Round = {
   readonly server: Server;
   readonly workers: number;
   readonly latencyMs: number;
-  /** The variables that lead workers to the emulator. */
+  /** The environment variables that point workers at the emulator. */
   readonly env: Readonly<Record<string, string>>;
   readonly profile: boolean;
 };
@@ -27,10 +27,13 @@ export type Result = Readonly<Record<'perSecond' | 'cpuUs' | 'walBytes', number>
 
 const pollMs = 100;
 const stallMs = 60_000;
-/** The warm-up runs without added latency, except for so many messages at its end. */
+/** The warm-up runs without added latency, except for this many messages at its end. */
 const settlingMessages = 2_000;
 
-/** Polls until `count` reaches the size of the backlog. @throws if it stops growing */
+/**
+ * Polls until `count` reaches the size of the backlog.
+ * @throws if the count stops growing
+ */
 async function untilAll({ name, messages }: Backlog, count: () => Promise<number>) {
   for (let [done, idleMs] = [0, 0]; done < messages; ) {
     await sleep(pollMs);
@@ -41,7 +44,7 @@ async function untilAll({ name, messages }: Backlog, count: () => Promise<number
   }
 }
 
-/** @returns the handler calls, once each message has had one */
+/** @returns the handler calls, once every message has been handled */
 async function drain(workers: readonly Child<WorkerApi>[], round: Round): Promise<Call[]> {
   const { part, row, backlog, warmUp, server, latencyMs, env, profile } = round;
   const target = { ...backlog, url: server.workerUrl };

@@ -5,7 +5,9 @@ export type Target = Backlog & { readonly url: string };
 
 export type Close = () => Promise<unknown>;
 
-/** One way to queue and handle messages. */
+/**
+ * One implementation of queueing and handling messages, which the benchmark compares with others.
+ */
 export type Side = {
   readonly isOrdered?: boolean;
   /** Publishes the whole backlog. */

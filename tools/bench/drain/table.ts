@@ -5,7 +5,7 @@ import type { Result } from './round.ts';
 
 export type Measured = Omit<Row, 'side'> & { readonly results: readonly Result[] };
 
-/** A part that has run. Parts with one title are the columns of the same tables. */
+/** The results of a part. Parts with the same title are columns of the same tables. */
 export type MeasuredPart = {
   readonly part: string;
   readonly title: string;

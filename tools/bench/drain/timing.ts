@@ -2,7 +2,7 @@
 export type Call = {
   readonly ids: readonly number[];
   readonly atMs: number;
-  /** The CPU time of its process since the previous call there. */
+  /** The CPU time of the process since its previous handler call. */
   readonly cpuUs: number;
 };
 

@@ -48,7 +48,7 @@ const api = {
   },
   async close() {
     await close?.();
-    // Node would do this at exit, but this process is killed.
+    // Node would write the compile cache at exit, but this process is killed.
     flushCompileCache();
   },
 };

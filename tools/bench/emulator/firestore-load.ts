@@ -4,7 +4,7 @@ import { leanClient } from './lean-client.ts';
 import { encodedFields, encoderOf, fieldBytes, numbered } from './raw-client.ts';
 
 export type FirestoreLoad = {
-  /** Transactions a second that read a document of their own and write it back. */
+  /** Transactions per second, each of which reads and writes a separate document. */
   transactions(durationMs: number): Promise<number>;
   close(): void;
 };
@@ -49,17 +49,15 @@ export function openFirestoreLoad(address: string): FirestoreLoad {
 }
 
 export type ContendedCounter = {
-  /**
-   * How many of 50 increments that start at once fail after the client's default of five attempts.
-   */
+  /** How many of 50 concurrent increments fail after the client's default of five attempts. */
   burstFailures(): Promise<number>;
   close(): Promise<void>;
 };
 
 /** The real client's runTransaction, get and set, on one document. */
 export async function openContendedCounter(address: string): Promise<ContendedCounter> {
-  // The client reads the address in its constructor, and asks the metadata server for credentials
-  // unless told that there is none.
+  // The client reads the address in its constructor. It also asks the metadata server for
+  // credentials, unless detection is turned off.
   process.env.METADATA_SERVER_DETECTION = 'none';
   process.env.FIRESTORE_EMULATOR_HOST = address;
   const firestore = new Firestore({ projectId: 'bench' });

@@ -1,12 +1,12 @@
 import { connect, type IncomingHttpHeaders } from 'node:http2';
 
 /**
- * Unary calls straight on HTTP/2: a gRPC client library would need more time for a call than the
+ * Makes unary calls directly over HTTP/2. A gRPC client library would take longer per call than the
  * emulators do.
  */
 export type LeanClient = {
   unary(method: string, request: Buffer): Promise<Buffer>;
-  /** All answers of a call that streams them. */
+  /** Returns all responses of a server-streaming call. */
   serverStream(method: string, request: Buffer): Promise<Buffer[]>;
   close(): void;
 };
@@ -15,7 +15,7 @@ const prefixBytes = 5;
 
 export function leanClient(address: string): LeanClient {
   const session = connect(`http://${address}`);
-  // Google's Firestore emulator lets the owner past its security rules.
+  // The token `owner` bypasses the security rules of Google's Firestore emulator.
   const headers = {
     ':method': 'POST',
     'content-type': 'application/grpc',

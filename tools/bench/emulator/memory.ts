@@ -5,15 +5,15 @@ import { type Ours, startOurs } from './servers.ts';
 const restMs = 20_000;
 const warmUp = 10_000;
 /**
- * A longer one, printed beside the figure: by then every buffer that a full load needs has been
- * there once.
+ * A longer warm-up, whose result is only printed. By then, every buffer that a full load needs has
+ * been allocated once.
  */
 const longWarmUp = 100_000;
 const million = 1_000_000;
 
 /**
- * Resident memory at rest after one million messages went through one subscription, over that after
- * the first 10,000.
+ * The idle resident memory after one million messages on one subscription, divided by the idle
+ * resident memory after the first 10,000.
  */
 export async function millionRssRatio(): Promise<number> {
   const ours = await startOurs();
@@ -34,7 +34,7 @@ export async function millionRssRatio(): Promise<number> {
   return (restedMb.at(-1) ?? Number.NaN) / (restedMb[0] ?? Number.NaN);
 }
 
-/** The emulator collects once it is idle, some seconds after the last message. */
+/** The emulator collects garbage once it is idle, a few seconds after the last message. */
 async function rssAtRest(ours: Ours): Promise<number> {
   await pause(restMs);
   return ours.rssMb();

@@ -4,9 +4,12 @@ import type { Ours } from './servers.ts';
 export const projectId = 'bench';
 const location = `projects/${projectId}/locations/local`;
 
-/** A queue dispatches 500 a second at most, so these are never what a release waits for. */
+/**
+ * A queue dispatches at most 500 tasks per second. With four queues, that limit is not the
+ * bottleneck.
+ */
 export const queues = [1, 2, 3, 4].map((queue) => `${location}/queues/delay-${queue}`);
-/** Of a queue under way at once; all of them together are more than one process has use for. */
+/** The limit per queue. All queues together allow more dispatches than one process can use. */
 const concurrentDispatches = 50;
 
 /** What a deployable needs to reach the emulator. */

@@ -16,8 +16,8 @@ export type PubsubLoad = {
 const batch = 100;
 const mostOutstanding = 5_000;
 /**
- * As many as the Node client opens; Google's emulator gives each some 2,000 messages a second at
- * most.
+ * The number of streams that the Node client opens. Google's emulator delivers at most about 2,000
+ * messages per second on each stream.
  */
 const streams = 5;
 const ackDelayMs = 5;

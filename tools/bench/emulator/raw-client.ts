@@ -3,12 +3,12 @@ import protobuf from 'protobufjs';
 import { readProtos } from '../../../src/emulator/core/grpc.ts';
 
 /**
- * A client that sends bytes as they are and hands out bytes: what is measured is the emulator, not
- * an encoder.
+ * A client that sends and returns raw bytes, so that the benchmark measures the emulator and not an
+ * encoder.
  */
 export type RawClient = {
   unary(method: string, request: Buffer): Promise<Buffer>;
-  /** All answers of a call that streams them. */
+  /** Returns all responses of a server-streaming call. */
   serverStream(method: string, request: Buffer): Promise<Buffer[]>;
   bidiStream(method: string): grpc.ClientDuplexStream<Buffer, Buffer>;
   close(): void;
@@ -22,7 +22,7 @@ export function rawClient(address: string): RawClient {
     'grpc.use_local_subchannel_pool': 1,
   });
   const metadata = new grpc.Metadata();
-  // Google's Firestore emulator lets the owner past its security rules.
+  // The token `owner` bypasses the security rules of Google's Firestore emulator.
   metadata.set('authorization', 'Bearer owner');
   return {
     unary: (method, request) =>
@@ -47,7 +47,7 @@ export function rawClient(address: string): RawClient {
 
 export type Encoder = (type: string, message: object) => Buffer;
 
-/** Encodes requests before the clock runs. */
+/** Encodes requests before the measurement starts. */
 export function encoderOf(packageName: Parameters<typeof readProtos>[0]): Encoder {
   const protos = readProtos(packageName);
   return (type, message) => {
@@ -56,7 +56,7 @@ export function encoderOf(packageName: Parameters<typeof readProtos>[0]): Encode
   };
 }
 
-/** The bytes of one field wherever it stands in a message. */
+/** The bytes of every occurrence of a field in a protobuf message. */
 export function fieldBytes(message: Uint8Array, field: number): Uint8Array[] {
   const reader = protobuf.Reader.create(message);
   const found: Uint8Array[] = [];
@@ -68,14 +68,19 @@ export function fieldBytes(message: Uint8Array, field: number): Uint8Array[] {
   return found;
 }
 
-/** A message of length-delimited fields alone; appended to another, protobuf merges them. */
+/**
+ * Encodes a protobuf message with only length-delimited fields. If it is appended to another
+ * message, protobuf merges the two.
+ */
 export function encodedFields(field: number, values: readonly Uint8Array[]): Buffer {
   const writer = protobuf.Writer.create();
   for (const value of values) writer.uint32((field << 3) | 2).bytes(value);
   return Buffer.from(writer.finish());
 }
 
-/** The same request over and over, each with another number where the placeholder stands. */
+/**
+ * Returns a function that copies the request, and replaces the placeholder with a serial number.
+ */
 export function numbered(template: Buffer, placeholder: string): () => Buffer {
   const at = template.indexOf(placeholder);
   let serial = 0;

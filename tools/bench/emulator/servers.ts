@@ -13,7 +13,7 @@ export type Ours = {
   readonly addresses: Addresses;
   /** Resident memory of the process, in MiB. */
   rssMb(): number;
-  /** As a user stops it: it ends by itself, and so writes its profile. */
+  /** Shuts the process down gracefully, so that it writes its profile. */
   stop(): Promise<void>;
 };
 
@@ -22,15 +22,15 @@ process.once('exit', () => {
   for (const child of running) child.kill('SIGKILL');
 });
 
-/** What it says where nothing is wrong, the second and third of them under a profiler. */
+/** The normal output of the emulator. The second and third lines appear under a profiler. */
 const expectedLine = /^(faults: seed|Debugger attached|Waiting for the debugger)/;
 
-/** The built command, as a user has it. */
+/** The built CLI, as users run it. */
 const command = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.url));
 
 /**
- * Starts our emulator on free ports as a process of its own; `nodeArgs` for a profile, `flags` of
- * the command.
+ * Starts the embedded emulator on free ports in its own process. `nodeArgs` go to Node, for
+ * profiling, and `flags` go to the command.
  */
 export async function startOurs(
   nodeArgs: readonly string[] = [],

@@ -4,7 +4,7 @@ export type Numbered = { readonly stream: string; readonly sequence: number };
 
 let backlogs = 0;
 
-/** A topic with a subscription of its own, as every round has one. */
+/** Creates the topic and subscription of one round. */
 export async function openTopic(
   pubsub: PubSub,
 ): Promise<{ readonly topic: Topic; readonly subscription: Subscription }> {
@@ -24,7 +24,7 @@ export const attributesOf = ({ stream, sequence }: Numbered): Record<string, str
   'ptk-key': `${stream}-${sequence}`,
 });
 
-/** Numbers of so many new streams, round by round. */
+/** The sequence numbers 1 to `each` for `streams` new streams, interleaved. */
 export function numbersOf(streams: number, each: number): Numbered[] {
   const names = Array.from({ length: streams }, () => `stream-${++backlogs}`);
   return Array.from({ length: each }, (_, index) =>

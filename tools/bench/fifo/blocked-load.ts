@@ -7,8 +7,8 @@ import { startConsumer } from './consumer.ts';
 
 export type BlockedLoad = {
   /**
-   * Ms from publishing to the handler that 99 of 100 messages of the other streams stay below, in a
-   * steady flow over all streams.
+   * The 99th percentile of the ms from publish to handler in the unblocked streams, under steady
+   * traffic on all streams.
    */
   readonly latencyP99: Readonly<Record<'none' | 'blocked', Measure>>;
   close(): Promise<void>;
@@ -17,7 +17,7 @@ export type BlockedLoad = {
 const streamCount = 16;
 const messagesEach = 40;
 const messageEveryMs = 8;
-/** The client, its connections and the cursors are new before. */
+/** Warm-up messages per stream, which initialize the client, its connections and the cursors. */
 const warmUpEach = 5;
 
 export function openBlockedLoad(addresses: Addresses): BlockedLoad {

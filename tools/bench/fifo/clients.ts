@@ -7,8 +7,8 @@ export const projectId = 'bench';
 export const payload = Buffer.alloc(100, 'x');
 
 /**
- * The client reads the address in its constructor, and asks the metadata server for credentials
- * unless told that there is none.
+ * The client reads the address in its constructor. It also asks the metadata server for
+ * credentials, unless detection is turned off.
  */
 export function firestoreAt(address: string): Firestore {
   process.env.METADATA_SERVER_DETECTION = 'none';

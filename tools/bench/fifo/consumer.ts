@@ -8,12 +8,12 @@ import { system } from '../../../src/shared/core/time.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 
-/** What comes early waits in this process until its turn. */
+/** A message that arrives before its turn waits in this process. */
 const early: NonNullable<FifoParts['early']> = 'park';
-/** As many as the Pub/Sub client has outstanding at most. */
+/** The Pub/Sub client's limit on outstanding messages. */
 const outstanding = 1_000;
 
-/** Our consumer as a user composes it. */
+/** The toolkit's consumer, composed as a user would compose it. */
 export function startConsumer(
   db: Firestore,
   subscription: Subscription,

@@ -12,9 +12,9 @@ export type Load = {
 };
 
 /**
- * Keeps 64 new messages under way for so long, each lane on a connection of its own; `cpuMs` is the
- * server's, for one message.
- * @throws where a message is not taken, or the server has warned of one
+ * Keeps 64 new messages in flight for `durationMs`, on one connection per lane. `cpuMs` is the
+ * server's CPU time per message.
+ * @throws if a message is not accepted, or the server logs a warning
  */
 export async function load(server: Server, { lane }: Side, durationMs: number): Promise<Load> {
   const before = await server.taken();
@@ -32,8 +32,8 @@ export async function load(server: Server, { lane }: Side, durationMs: number): 
 }
 
 /**
- * On a bare socket: Node's HTTP client costs as much as the bare function, and would be what is
- * measured.
+ * Uses a raw socket, because Node's HTTP client costs as much CPU as the bare function, and would
+ * distort the result.
  */
 async function sendUntil(port: number, next: () => Call, untilMs: number): Promise<number> {
   const socket = connect({ port, host: '127.0.0.1', noDelay: true }).setEncoding('latin1');

@@ -9,7 +9,7 @@ import { printTable } from '../measure/figures.ts';
 
 const longestTable = 30;
 
-/** Of a deployable or the emulator, by part and by function. */
+/** Prints the CPU profile of a deployable or the emulator, grouped by component and by function. */
 export function printProfile(name: string, profile: CpuProfile): void {
   console.log(`\n${name}: busy for ${Math.round(100 * busyShare(profile))} % of the time`);
   printTable([['self', 'part'], ...selfTimes(profile, partOf)]);

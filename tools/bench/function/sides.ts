@@ -27,7 +27,7 @@ const delayed = () => () => {
   return pushOf({ ...body, subscription });
 };
 
-/** The messages of one new stream. */
+/** Creates the calls for the messages of one new stream. */
 export function numbered(): () => Call {
   const stream = `stream-${++ids}`;
   let seq = 0;

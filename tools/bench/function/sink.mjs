@@ -1,2 +1,2 @@
-/** Does nothing, so that all that is measured is around it. */
+/** Does nothing, so that the benchmark measures only the code around the sink. */
 export default async () => {};

@@ -9,10 +9,7 @@ function timesMs(): { readonly idle: number; readonly all: number } {
   };
 }
 
-/**
- * @returns the share of all cores' time since this call in which they were not idle, whichever
- * process took it
- */
+/** @returns a function that gives the CPU utilization of the whole machine since this call */
 export function busySince(): () => number {
   const before = timesMs();
   return () => {

@@ -10,8 +10,8 @@ export type CallFrame = {
 };
 
 /**
- * Rows of a share and its key, the largest first; a share is of the time in which the process was
- * not idle.
+ * Table rows of self time by key, largest first. Each share is relative to the time in which the
+ * process was not idle.
  */
 export function selfTimes(
   { nodes, samples = [], timeDeltas = [] }: CpuProfile,
@@ -33,7 +33,7 @@ export function selfTimes(
     .map(([key, spent]) => [`${((100 * spent) / busy).toFixed(1)} %`, ...key.split('\t')]);
 }
 
-/** Of the time that was sampled. */
+/** The share of the sampled time in which the process was not idle. */
 export function busyShare({ nodes, samples = [], timeDeltas = [] }: CpuProfile): number {
   const idle = new Set(
     nodes.flatMap(({ id, callFrame }) => (callFrame.functionName === '(idle)' ? [id] : [])),
@@ -43,7 +43,9 @@ export function busyShare({ nodes, samples = [], timeDeltas = [] }: CpuProfile):
   return spent((id) => !idle.has(id)) / spent(() => true);
 }
 
-/** A function's name and its place, from the root of its package or of ours. */
+/**
+ * A function's name and source location, relative to the root of its package or this repository.
+ */
 export const functionOf = ({ functionName, url, lineNumber }: CallFrame): readonly string[] => [
   functionName || '(anonymous)',
   url === ''

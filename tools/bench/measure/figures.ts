@@ -1,11 +1,11 @@
 import { parseArgs } from 'node:util';
 
-/** What a run measured; null where a figure's other side is not installed. */
+/** The results of a run. A figure is null if the program that it compares with is not installed. */
 export type Figures = Readonly<Record<string, number | null>>;
 
 /**
- * A benchmark prints what it measures while it runs; no figures where it was asked for something
- * else, as a profile.
+ * A benchmark prints its measurements while it runs. It returns no figures if it was asked for
+ * other output, such as a profile.
  */
 export type Benchmark = (args: readonly string[]) => Promise<Figures | undefined>;
 
@@ -16,21 +16,21 @@ export function median(values: readonly number[]): number {
   return sorted.length % 2 === 1 ? upper : ((sorted[middle - 1] ?? upper) + upper) / 2;
 }
 
-/** The value that this part of all stay at or below. */
+/** The nearest-rank quantile. `part` is between 0 and 1. */
 export function quantile(values: readonly number[], part: number): number {
   const sorted = [...values].sort((a, b) => a - b);
   return sorted[Math.ceil(sorted.length * part) - 1] ?? Number.NaN;
 }
 
-/** Three decimals below 1, two below 100, whole numbers from there. */
+/** Rounds to three decimals below 1, to two decimals below 100, and otherwise to an integer. */
 function rounded(value: number): number {
   if (Math.abs(value) < 1) return Math.round(value * 1_000) / 1_000;
   return value < 100 ? Math.round(value * 100) / 100 : Math.round(value);
 }
 
 /**
- * Runs the parts of these names, one after the other, and prints what they measured.
- * @throws for a name that no part has
+ * Runs the named parts in sequence, and prints their results.
+ * @throws for an unknown name
  */
 export async function measureParts<Asked>(
   parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>>,

@@ -2,7 +2,7 @@ import type { CpuProfile } from './cpu-profile.ts';
 
 export type Inspected = {
   start(): Promise<void>;
-  /** What the process did since the start. */
+  /** Stops profiling, and returns the profile. */
   stop(): Promise<CpuProfile>;
   /** Heap and buffers once the garbage is collected, in MiB. */
   heldMb(): Promise<number>;
@@ -16,8 +16,8 @@ type Answer = {
 };
 
 /**
- * The profiler of another process, which was started with `--inspect=PORT`: what it did before is
- * no part of the profile.
+ * Connects to the profiler of another process, which was started with `--inspect=PORT`. The profile
+ * excludes that process's earlier work.
  */
 export async function inspected(port: number): Promise<Inspected> {
   const answer = await fetch(`http://127.0.0.1:${port}/json/list`);

@@ -7,8 +7,8 @@ import type { Measure } from './rounds.ts';
 const longestTable = 25;
 
 /**
- * Prints where this process spends its time while the load runs; where it is hardly busy, it waits
- * for answers.
+ * Prints where this process spends its time under the load. A mostly idle process is waiting for
+ * responses.
  */
 export async function printOwnProfile(name: string, load: Measure): Promise<void> {
   const session = new Session();

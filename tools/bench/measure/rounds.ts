@@ -1,7 +1,8 @@
 import { type Figures, median } from './figures.ts';
 
 /**
- * Runs `once` in so many lanes side by side until the time is over; how many a second were done.
+ * Repeats `once` in concurrent lanes until the time is over. Returns the completed calls per
+ * second.
  */
 export async function ratePerSecond(
   lanes: number,
@@ -23,10 +24,10 @@ export async function ratePerSecond(
 export type Measure = () => Promise<number>;
 
 /**
- * Measures all sides in turn, so that a noisy moment hits all: one round to warm up, which counts
- * for nothing, then the repeats.
+ * Measures the sides in alternation, so that noise affects them equally. A warm-up round, which is
+ * discarded, precedes the repeats.
  *
- * @returns what each side measured, repeat by repeat
+ * @returns each side's result in each repeat
  */
 export async function inTurn<Side extends string>(
   name: string,
@@ -72,7 +73,7 @@ export function ratioWithSpread(
 export type Sides = { readonly ours: Measure; readonly official?: Measure | undefined };
 export type Compared = { readonly ours: number; readonly ratio: number | null };
 
-/** @returns our median, and the median of the repeats' ratios */
+/** @returns the median of this project's side, and the median of the repeats' ratios */
 export async function sideBySide(
   name: string,
   repeats: number,

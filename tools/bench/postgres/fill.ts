@@ -11,15 +11,15 @@ export type Filling = {
   /** Rows of each kind of finished work: dedup records, published entries and released delays. */
   readonly finished: number;
   /**
-   * Whether the backlog is due, and half of the finished rows have expired. No worker may run then:
-   * the rows are no valid records.
+   * Whether the backlog is due, and half of the finished rows have expired. No worker may run then,
+   * because the rows are not valid records.
    */
   readonly isDue?: boolean;
 };
 
 /**
- * Adds rows beside those of `startTraffic`: with its consumers, and with half of the finished
- * entries in its streams.
+ * Adds rows to those of `startTraffic`. They use the same consumers, and half of the finished
+ * entries use the same streams.
  */
 export async function fill(
   pool: pg.Pool,

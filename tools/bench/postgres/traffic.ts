@@ -4,14 +4,16 @@ import { retry } from '../../../src/entry/index.ts';
 
 export const consumers = ['inbox', 'lease'] as const;
 const streams = 20;
-/** Of ten messages six are in a stream and three in none; one is delayed, and one is retried. */
+/**
+ * Of every ten messages, six have a stream and three have none. One is delayed, and one is retried.
+ */
 const perTransaction = 10;
 const transactionsAtOnce = 4;
 
 /**
  * Subscribes with and without a transaction.
- * @returns publishes messages in transactions, and resolves once both handlers have handled each of
- * them
+ * @returns a function that publishes messages in transactions, and resolves once both handlers have
+ *   handled every message
  */
 export async function startTraffic(
   ptk: Toolkit<pg.PoolClient>,

@@ -10,18 +10,20 @@ import { post } from '../../../test/support/processes/deployables.ts';
 import { freePort } from '../../scripts/servers/processes.ts';
 
 const root = join(import.meta.dirname, '../../..');
-/** The copy that the function itself imports: no other knows of it. */
+/**
+ * The copy of the framework that the function imports. Another copy would not know the function.
+ */
 const frameworkOf = (source: string) =>
   join(dirname(createRequire(source).resolve('@google-cloud/functions-framework')), 'main.js');
 
-/** What a process took from its start until it was ready. */
+/** The elapsed time and CPU time of a process, from its start until it was ready. */
 export type Start = { readonly ms: number; readonly cpuMs: number };
 
 export type Environment = Readonly<Record<string, string>>;
 
 /**
- * No compile cache and no settings of this process: as on a machine that runs the program for the
- * first time since it booted.
+ * An environment without a compile cache or this process's settings, as for the first run of a
+ * program after a boot.
  */
 const environment = (own: Environment) => ({
   PATH: process.env.PATH,
@@ -30,13 +32,13 @@ const environment = (own: Environment) => ({
   ...own,
 });
 
-/** Prints what the process has taken so far, without loading what a console needs. */
+/** Code that prints the elapsed time and CPU time of its process, without loading `console`. */
 const tell = `const { user, system } = process.cpuUsage();
 process.getBuiltinModule('node:fs').writeSync(1, JSON.stringify({ ms: performance.now(), cpuMs: (user + system) / 1_000 }) + '\\n');`;
 
 /** Node's arguments and the variables of a server that listens at `PORT`. */
 export type ServerPlan = { readonly args: readonly string[]; readonly env: Environment };
-/** A POST, and the status that says it is taken. */
+/** A POST request, and the status that means success. */
 export type Call = {
   readonly path: string;
   readonly headers: Environment;
@@ -47,8 +49,8 @@ export type Call = {
 export type Server = {
   readonly port: number;
   /**
-   * What the process has taken since its start.
-   * @throws where it has logged a warning: a dead letter is acked too
+   * The elapsed time and CPU time since the process started.
+   * @throws if the process has logged a warning, because an ack alone could also mean a dead letter
    */
   taken(): Promise<Start>;
   stop(signal?: NodeJS.Signals): Promise<void>;
@@ -61,7 +63,7 @@ export const inFramework = (target: string, source: string, env: Environment): S
 
 export const pushOf = (body: object): Call => ({ path: '/', headers: {}, body, status: 204 });
 
-/** Starts a server, and resolves once it has taken a first call. */
+/** Starts a server, and resolves once it has accepted a first call. */
 export async function startServer(
   { args, env }: ServerPlan,
   { path, headers, body, status }: Call,
@@ -98,7 +100,7 @@ export async function startServer(
   return { port, taken, stop };
 }
 
-/** What a server takes from its start to its first answer. */
+/** The elapsed time and CPU time of a server, from its start to its first response. */
 export async function startOnce(plan: ServerPlan, call: Call): Promise<Start> {
   const { taken, stop } = await startServer(plan, call);
   return taken().finally(stop);
@@ -107,7 +109,7 @@ export async function startOnce(plan: ServerPlan, call: Call): Promise<Start> {
 const outputOnly: ['ignore', 'pipe', 'inherit'] = ['ignore', 'pipe', 'inherit'];
 const askAgainMs = 3;
 
-/** A `fetch` that fails costs enough to slow the start that it waits for. */
+/** Does not use `fetch`, whose failed attempts would cost enough CPU to slow the measured start. */
 function isListening(port: number): Promise<boolean> {
   const socket = connect(port, '127.0.0.1');
   return once(socket, 'connect')
@@ -118,7 +120,7 @@ function isListening(port: number): Promise<boolean> {
     .finally(() => socket.destroy());
 }
 
-/** Reads what a process prints; the function waits for the next line of `tell`. */
+/** Reads the output of a process. The returned function waits for the next usage report. */
 function tellings(child: ChildProcessByStdio<null, Readable, null>): () => Promise<Start> {
   const failure = Promise.withResolvers<never>();
   failure.promise.catch(() => {});

@@ -3,10 +3,12 @@ import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-clie
 import { createQueues, environmentOf, projectId } from '../emulator/project.ts';
 import { type Ours, startOurs } from '../emulator/servers.ts';
 
-/** The source of the pushes. The delay function reads its topic. */
+/** The subscription that the pushes name. The delay function looks up the subscription's topic. */
 export const subscription = `projects/${projectId}/subscriptions/pushed`;
 
-/** Measures with the variables of an emulator that has the topic `final` and the queues. */
+/**
+ * Runs a measurement with the variables of an emulator that has the topic `final` and the queues.
+ */
 export async function onEmulator<T>(
   measure: (env: Readonly<Record<string, string>>) => Promise<T>,
 ): Promise<T> {
@@ -19,7 +21,7 @@ export async function onEmulator<T>(
   }
 }
 
-/** What the functions receive from and send to. */
+/** Creates the resources that the functions receive from and send to. */
 async function makeTargets({ addresses }: Ours): Promise<void> {
   const pubsub = new PubSub({ projectId, apiEndpoint: addresses.pubsub, emulatorMode: true });
   const tasks = cloudTasksClient(projectId, addresses.tasks);

@@ -50,7 +50,9 @@ const faults = 'it needs faults';
 const noTasksEmulator = 'there is no emulator of Cloud Tasks by Google';
 const deployables = 'it is about functions and apps, not about an emulator';
 
-/** Why a statement without an exception in its tests is put to the embedded emulator alone. */
+/**
+ * Why a statement runs only against the embedded emulator, although its tests declare no exception.
+ */
 export const embeddedOnly: Readonly<Record<number, string>> = {
   1: 'it starts two emulators in one process',
   2: noTasksEmulator,

@@ -1,11 +1,11 @@
 import { nameOf, nodesOf, ourFiles, type SyntaxNode, textOf } from '../../../test/rules/source.ts';
 
-/** What the sources say about the tests of one statement. */
+/** What the test sources declare about one conformance statement. */
 export type NumberedTests = {
   readonly files: readonly string[];
   /** What Google's emulator does instead. */
   readonly differs: readonly string[];
-  /** What a test needs that Google's emulator has not. */
+  /** Features that a test needs and Google's emulator lacks. */
   readonly notApplicable: readonly string[];
 };
 
@@ -15,7 +15,7 @@ type Call = {
   readonly notApplicable: readonly string[];
 };
 
-/** The tests whose titles begin with `conformance <number>: `, by the number. */
+/** The tests whose titles begin with `conformance <number>: `, grouped by that number. */
 export function readNumberedTests(): ReadonlyMap<number, NumberedTests> {
   const found = new Map<number, NumberedTests>();
   for (const file of ourFiles('test').filter((path) => path.endsWith('.test.ts'))) {
@@ -47,7 +47,7 @@ export function callsIn(text: string): readonly Call[] {
     if (node.type !== 'CallExpression') return [];
     const [first, ...others] = node.arguments as SyntaxNode[];
     if (/^statement/.test(nameOf(node.callee))) {
-      // A file may give its own `statement` the target.
+      // A file may define its own `statement`, which takes no target argument.
       const [number, , , exception] =
         typeof first?.value === 'number' ? [first, ...others] : others;
       const literals = (expression: SyntaxNode | undefined) =>
@@ -73,8 +73,8 @@ export function callsIn(text: string): readonly Call[] {
 }
 
 /**
- * The nodes of an expression, and of what its names are bound to in the file: by a `const`, or by
- * the rows of a table of cases.
+ * The syntax nodes of an expression, and of the values that its names refer to in the file, through
+ * a `const` or the rows of a table of test cases.
  */
 function meantBy(
   expression: SyntaxNode | undefined,

@@ -5,7 +5,10 @@ export type Outcome = {
   readonly number: number;
   readonly title: string;
   readonly target: 'embedded' | 'google';
-  /** What Google's emulator is expected to do instead; then `passed` says that it did. */
+  /**
+   * The different behaviour that is expected of Google's emulator. If set, `passed` means that the
+   * emulator behaved in that way.
+   */
   readonly differs: string | undefined;
   readonly passed: boolean;
 };
@@ -30,7 +33,7 @@ export function embeddedResult(outcomes: readonly Outcome[]): 'pass' | 'fail' | 
   return own.every(({ passed }) => passed) ? 'pass' : 'fail';
 }
 
-/** Google's emulator's result: the worst counts. */
+/** The result of Google's emulator for one statement: the worst outcome of its tests. */
 export function googleResult(
   outcomes: readonly Outcome[],
 ): 'pass' | 'differs' | 'no longer differs' | 'fail' | 'not applicable' {

@@ -1,7 +1,7 @@
 export type Rewritten = { readonly text: string; readonly reason: string };
 
 /**
- * Statements that cannot be tested as they stand, and what is tested in their place; six at most.
+ * Statements that cannot be tested as written, and what is tested instead. At most six are allowed.
  */
 export const rewritten: Readonly<Record<number, Rewritten>> = {};
 

@@ -23,7 +23,9 @@ Tests use Google's clients, unless a statement says "raw". \`npm run conformance
 |---|---|---|---|---|
 `;
 
-/** What the table says about a statement beside the results: a function of the sources alone. */
+/**
+ * The note on a statement in the table. It depends only on the sources, and not on test results.
+ */
 export function noteOf(
   number: number,
   { differs = [], notApplicable = [] }: Partial<NumberedTests> = {},
@@ -54,7 +56,7 @@ export const renderTable = (rows: readonly Row[]): string =>
     )
     .join('');
 
-/** The rows of a file that `renderTable` made. */
+/** Parses the rows of a file that `renderTable` wrote. */
 export const readTable = (markdown: string): readonly Row[] =>
   [...markdown.matchAll(/^\| (\d+) \| (.*) \| (.*) \| (.*) \| (.*) \|$/gm)].map(
     ([, number, statement = '', embedded = '', google = '', note = '']) => ({

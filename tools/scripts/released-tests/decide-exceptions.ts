@@ -7,7 +7,9 @@ interface Relaxation {
   readonly replacement: string;
   readonly kind: 'internals' | 'wording' | 'corrected result';
   readonly reason: string;
-  /** A test that fails without the exception. Its file is `file`, unless it names another. */
+  /**
+   * A test that fails without the exception. The test is in `file`, unless it names another file.
+   */
   readonly test: { readonly file?: string; readonly title: string };
 }
 
@@ -17,7 +19,7 @@ export interface RelaxedAssertion extends Relaxation {
 }
 
 export interface RelaxedPath extends Relaxation {
-  /** A path, which is replaced wherever the released file has it. */
+  /** A path, which is replaced throughout the released file. */
   readonly path: string;
 }
 
@@ -34,7 +36,7 @@ export const problemOf = (exception: Exception, problem: string): string =>
 const isPath = (text: string) => /^[\w.@/-]+$/.test(text) && /[./]/.test(text);
 const assertion = /\bexpect(\.poll|\.soft)?\(|\bexpect\s+\.poll\(|\bassert(\.\w+)?\(|\bassert \{/g;
 const testStart = /(?<![.\w])((test|it|describe|example)(\.\w+)*\(|run ")/;
-/** Ways to keep later assertions from running or from failing. */
+/** Code patterns that could keep later assertions from running or failing. */
 const escapes = [
   /\b(skip|skipIf|runIf|only|todo|fails|endNotRun|notRun)\b/g,
   /\b(return|break|continue|if|try|catch)\b/g,
@@ -64,15 +66,15 @@ function flawOf(exception: Exception, released: string | undefined): string | un
   return count > 1 ? `matches ${count} places` : flawOfAssertion(exception);
 }
 
-/** The text of a released file with the exceptions that name it. */
+/** The text of a released file, with its exceptions applied. */
 export const relax = (file: string, text: string, exceptions: readonly Exception[]): string =>
   exceptions
     .filter((exception) => exception.file === file)
     .reduce((relaxed, each) => relaxed.split(originalOf(each)).join(each.replacement), text);
 
 /**
- * What is wrong with the list, as far as the released files show. An exception must fit its file
- * both as it was released and as the earlier exceptions leave it.
+ * The errors in the list of exceptions that the released files reveal. An exception must match its
+ * file both as released and after the earlier exceptions are applied.
  */
 export const flawsOf = (
   exceptions: readonly Exception[],

@@ -8,13 +8,13 @@ export interface TestResult {
 }
 
 export interface Results {
-  /** Every test of the files that were loaded, also those that a title left out. */
+  /** Every test of the loaded files, including the tests that a title filter excluded. */
   readonly tests: readonly TestResult[];
   /** Failures outside of tests: of a file that cannot be loaded, a hook, or an unhandled error. */
   readonly errors: readonly { readonly file: string; readonly message: string }[];
 }
 
-/** What a run counts, and a line for each thing that fails it. */
+/** The totals of a run, and a line for each failure. */
 export interface Report {
   readonly passed: number;
   readonly failed: readonly string[];

@@ -10,7 +10,7 @@ export interface Release {
   readonly commit: string;
   /** Patterns of the files that come from the release. All others come from the working tree. */
   readonly files: readonly string[];
-  /** The global set-up with which the release builds itself. The current build replaces it. */
+  /** The global set-up that builds the release. The current build replaces that set-up. */
   readonly buildSetup: string;
   /** The programs that the tests start. */
   readonly programs: readonly string[];
@@ -22,7 +22,7 @@ export interface Release {
   readonly tests: readonly (string | Tests)[];
 }
 
-/** The plain patterns that the braces of a pattern stand for. */
+/** Expands the braces of a pattern into plain patterns. */
 function alternativesOf(pattern: string): string[] {
   const [group, members] = /\{([^{}]*)\}/.exec(pattern) ?? [];
   if (group === undefined || members === undefined) return [pattern];

@@ -63,7 +63,7 @@ export const lostExports = (entries: CurrentCode['entries'], released: Read, cur
       .map((name) => `${successor} no longer exports ${name}.`);
   });
 
-/** Of the modules that export a name, the one whose path is most like `near`. */
+/** Among the modules that export a name, the module whose path is most similar to `near`. */
 export function moduleOf(name: string, near: string, code: CurrentCode): string | undefined {
   if (code.exports.get(near)?.has(name)) return near;
   const parts = near.split('/');
@@ -86,7 +86,8 @@ export function adaptImports(file: string, text: string, code: CurrentCode) {
     (whole, keyword: string | undefined, list: string, specifier: string) => {
       const released = posix.join(folder, specifier);
       if (code.isFixed(released)) return whole;
-      // A name that has left an entry of the package is a break, which another module would hide.
+      // A name that an entry of the package no longer exports is a break. Importing the name from
+      // another module would hide that break.
       if (code.entries.has(released))
         return whole.replace(`'${specifier}'`, quoted(code.entries.get(released) ?? released));
       const moved = code.moves.get(released);

@@ -96,7 +96,7 @@ async function run(): Promise<Report> {
   const breaks = await compareInterfaces(root, source, release, comparison, workspace.code);
   const results = await runTests(selected, 'inherit');
   const report = results ? reportOf(selected, results) : failure(['Vitest gave no results.']);
-  // Most of them are in files that did not run, so they matter only as the cause of a failure.
+  // Most missing imports are in files that did not run, so they are printed only after a failure.
   if (!isSuccess(report)) for (const line of missing) console.log(line);
   const problems = results ? await checkExceptions(workspace, results) : [];
   return { ...report, failed: [...report.failed, ...breaks, ...problems] };

@@ -12,12 +12,13 @@ export interface Comparison {
   releasedText(file: string): string;
   /** Writes these files of the release into a folder, or all files if the list is empty. */
   extract(files: readonly string[], folder: string): void;
-  /** Makes a new folder without files, in which Git has the history of the repository. */
+  /** Creates an empty folder that shares the Git history of the repository. */
   shareHistory(folder: string): void;
 }
 
 /**
- * @param index a new file for Git's index, in which a file that has moved without `git add` is found too
+ * @param index the path for a temporary Git index, which also detects files that were moved without
+ *   `git add`
  * @throws Error if the history does not have the commit
  */
 export function compareWithRelease(root: string, commit: string, index: string): Comparison {

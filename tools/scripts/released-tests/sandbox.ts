@@ -12,12 +12,12 @@ export interface Command {
   readonly output: 'inherit' | 'ignore';
 }
 
-/** A temporary folder, which also takes the temporary files of the commands that it runs. */
+/** A temporary folder, which also holds the temporary files of the commands that run in it. */
 export interface Sandbox {
   readonly folder: string;
   /**
    * Resolves to whether the command succeeded, once all of its processes have ended.
-   * @throws the reason of the signal, if that has aborted
+   * @throws the abort reason, if the signal has aborted
    */
   run(command: Command): Promise<boolean>;
   remove(): Promise<void>;

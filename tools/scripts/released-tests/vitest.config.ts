@@ -16,14 +16,17 @@ const runsIn = (mode: string) =>
     test.include.map((file) => ({ project: test.name, file })),
   );
 
-/** A file runs in the projects in which a release runs it, or else in those that can run it. */
+/**
+ * A file runs in the same projects as in a release run, or otherwise in every project that can run
+ * it.
+ */
 const inTiers = ['quick', 'long', 'release'].flatMap(runsIn);
 const runs = [
   ...inTiers,
   ...runsIn('test').filter(({ file }) => !inTiers.some((run) => run.file === file)),
 ];
 
-/** Keeps the order of the selection. A worker takes the next file only of the same project. */
+/** Keeps the order of the selection. A worker takes its next file only from the same project. */
 class SelectionOrder extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     return [...Map.groupBy(files, ({ project }) => project.name).values()].flat();

@@ -6,7 +6,7 @@ import { freePort, type Running, runProgram, untilAnswers } from './processes.ts
 export type GoogleService = 'pubsub' | 'firestore';
 
 /**
- * How one of Google's emulators is started with Java, or the sentence that says what is missing.
+ * The Java command that starts one of Google's emulators, or a message that says what is missing.
  */
 export type Installed =
   | { readonly folder: string; readonly args: readonly string[] }
@@ -27,8 +27,8 @@ const emulators = {
 } as const;
 
 /**
- * Looks where the Google Cloud CLI keeps them; `gcloud beta emulators` would start the same jars
- * through Python.
+ * Finds the emulators in the installation of the Google Cloud CLI. `gcloud beta emulators` would
+ * start the same jars through Python.
  */
 export function findGoogleEmulators(): Readonly<Record<GoogleService, Installed>> {
   const platform = findPlatform();
@@ -45,9 +45,9 @@ export function findGoogleEmulators(): Readonly<Record<GoogleService, Installed>
 }
 
 /**
- * Starts one of Google's emulators on a free port of loopback; it ends with this process.
+ * Starts one of Google's emulators on a free loopback port. The emulator ends with this process.
  *
- * @throws if it is not installed, or ends before it takes requests
+ * @throws if the emulator is not installed, or exits before it accepts requests
  */
 export async function startGoogleEmulator(
   service: GoogleService,

@@ -11,7 +11,7 @@ import { freePort } from './processes.ts';
 
 export type PostgresServer = {
   readonly port: number;
-  /** Of the superuser `postgres`, with its password. */
+  /** The connection URL of the superuser `postgres`, including the password. */
   readonly url: string;
   /** Sends SIGKILL to all processes of the server, and resolves once they are gone. */
   kill(): Promise<void>;
@@ -64,7 +64,7 @@ export async function startPostgresServer({
   let running: Postmaster | undefined;
   const kill = async () => {
     await running?.kill();
-    // The system may give the process id in this file to another process.
+    // The system may reuse the process id in this file for another process.
     rmSync(join(cluster.data, 'postmaster.pid'), { force: true });
   };
   const restart = async () => {
@@ -154,8 +154,8 @@ async function copyPrimary({ binaries, data, options }: Cluster, url: string): P
 }
 
 /**
- * A shell that stops the server and deletes its files when its input closes: at the call of the
- * result, or when this process dies.
+ * Starts a shell that stops the server and deletes its files when the shell's input closes. That
+ * happens when the returned function is called, or when this process dies.
  */
 function cleanUpAtExit({ binaries, data, options }: Cluster): () => Promise<void> {
   const script = 'read -r line; "$1" stop --pgdata="$2" --mode=immediate; rm -rf "$3"';
@@ -217,8 +217,8 @@ function startPostmaster(
 }
 
 /**
- * Each child of Postgres has a process group of its own. The parent is stopped first, so that it
- * starts no more and reaps none.
+ * Each child of Postgres has its own process group. The parent is stopped first, so that it cannot
+ * start or reap children.
  */
 function killWithChildren(parent: ChildProcess): void {
   if (!parent.kill('SIGSTOP')) return;
@@ -226,7 +226,7 @@ function killWithChildren(parent: ChildProcess): void {
     try {
       process.kill(pid, 'SIGKILL');
     } catch {
-      // It ended before the parent had stopped.
+      // The child exited before the parent had stopped.
     }
   }
   parent.kill('SIGKILL');

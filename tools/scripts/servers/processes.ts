@@ -5,7 +5,7 @@ import { onExit } from './on-exit.ts';
 
 export type Running = {
   readonly name: string;
-  /** As `kill -9`; resolves once the process is gone. */
+  /** Sends SIGKILL, and resolves once the process has exited. */
   kill(): Promise<void>;
   /** Starts the same process again on the same port. */
   restart(): Promise<void>;
@@ -17,7 +17,7 @@ export type ProgramPlan = {
   readonly args: readonly string[];
   readonly cwd?: string;
   readonly env: Readonly<Record<string, string>>;
-  /** Resolves once it takes requests. */
+  /** Resolves once the process accepts requests. */
   readonly untilReady: (firstLine: Promise<string>) => Promise<void>;
   readonly onLine?: (line: string) => void;
 };
@@ -27,7 +27,7 @@ export type ProcessPlan = Omit<ProgramPlan, 'command' | 'args'> & {
   readonly args?: readonly string[];
 };
 
-/** Runs a script with this Node as a process of its own. */
+/** Runs a script in a new process, with the current Node executable. */
 export const run = ({ script, args = [], ...plan }: ProcessPlan): Promise<Running> =>
   runProgram({ ...plan, command: process.execPath, args: [script, ...args] });
 
@@ -36,7 +36,7 @@ const inherited = () => {
   return { PATH, HOME, NODE_COMPILE_CACHE };
 };
 
-/** Runs a program as a process of its own. */
+/** Runs a program in a new process. */
 export async function runProgram(plan: ProgramPlan): Promise<Running> {
   let child: ChildProcess;
   let stopping = false;
@@ -84,15 +84,15 @@ export async function runProgram(plan: ProgramPlan): Promise<Running> {
 }
 
 /**
- * Where the next free port is looked for: processes that look at the same time begin at places of
- * their own.
+ * The start of the search for a free port. It depends on the process id, so that concurrent
+ * processes try different ports.
  */
 let nextPort = process.pid * 61;
 
 /**
- * A free port for a server that takes no port 0, as the functions framework. It lies below those
- * that the system gives to whoever asks for any port, and to outgoing connections: nobody else gets
- * it by chance before the server listens, or after it has ended.
+ * A free port for a server that does not accept port 0, such as the functions framework. The port
+ * is below the system's ephemeral range, so no other socket gets it by chance before the server
+ * listens or after the server has ended.
  */
 export async function freePort(): Promise<number> {
   for (;;) {
@@ -111,7 +111,7 @@ const isFree = (port: number) =>
     server.listen(port, '127.0.0.1', () => server.close(() => resolve(true)));
   });
 
-/** Asks until anything answers, whatever it answers. */
+/** Polls the URL until it returns any response. */
 export async function untilAnswers(url: string, timeoutMs = 60_000): Promise<void> {
   const untilMs = performance.now() + timeoutMs;
   for (;;) {

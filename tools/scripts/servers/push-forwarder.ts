@@ -1,14 +1,14 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Message, PubSub, Subscription } from '@google-cloud/pubsub';
 
-/** As a subscription's least back-off. */
+/** Corresponds to a subscription's minimum back-off. */
 const backOffMs = 100;
 const ackStatuses: readonly number[] = [102, 200, 201, 202, 204];
 
 /**
- * Pulls from a subscription and posts each message as Pub/Sub pushes it. Google's emulator cannot
- * push what this demo needs: with a retry policy it stops after some nacks, and without one it
- * pushes early messages again before those that they wait for.
+ * Pulls from a subscription, and posts each message in Pub/Sub's push format. Google's emulator
+ * cannot push for this demo: with a retry policy it stops after a few nacks, and without a policy
+ * it redelivers early messages before the messages that they wait for.
  */
 export function forward(pubsub: PubSub, name: string, endpoint: string): Subscription {
   const subscription = pubsub.subscription(name);

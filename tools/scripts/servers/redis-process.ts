@@ -8,7 +8,7 @@ export type RedisServer = {
   readonly port: number;
   readonly url: string;
   kill(): Promise<void>;
-  /** Begins again on the same port, with nothing stored. */
+  /** Restarts the server on the same port, without its data. */
   restart(): Promise<void>;
 };
 
@@ -20,8 +20,8 @@ export async function startRedisProcess(
   if (!findProgram(command)) throw new Error(`${command} is not on PATH: install that package.`);
   const port = await freePort();
   let begun = Promise.withResolvers<void>();
-  // A server that has had a replica leaves its data where it ran, and the next one there would
-  // begin with it.
+  // A server that has had a replica leaves a dump in its working directory. A unique file name
+  // keeps the next server from loading that dump.
   const file = `ptk-redis-${process.pid}-${port}.rdb`;
   const { kill, restart } = await runProgram({
     name: command,

@@ -9,12 +9,12 @@ type Disasters = readonly {
 }[];
 type Plan = { readonly setup: { readonly leaseMs: number }; readonly disasters: Disasters };
 
-/** For so long, and a lease, a process that goes on tries to write down that a message is done. */
+/** A running process tries to record a message as done for this long, plus one lease. */
 const recordedMs = 15_000;
 
 /**
- * Whether its process was stopped, or the store was away for longer than a lease, before it could
- * write down what it did.
+ * Whether an effect may be repeated: before the effect could be recorded, its process was stopped,
+ * or the store was down for long enough to end the lease.
  */
 export function mayRepeat(
   { beganAtMs, atMs, machine }: Effect,
@@ -29,7 +29,7 @@ export function mayRepeat(
   return isStopped(atMs) || awayMs >= (leaseMs * 2) / 3 || (awayMs > 0 && isStopped(beganAtMs));
 }
 
-/** How long the outages that touch a span of time last together. */
+/** The total duration of the outages that overlap a time span. */
 const outageMs = (disasters: Disasters, fromMs: number, untilMs: number): number =>
   disasters.reduce(
     (sum, { kind, atMs, forMs }) =>

@@ -1,12 +1,12 @@
 import type { Machine } from '../engine/machine.ts';
 import { startMs } from '../scenarios/basic/plan.ts';
 
-/** A call that changes nothing cannot leave a claim behind. */
+/** Read-only calls, which cannot leave a claim behind. */
 const changesNothing = /^a (look-up|query|count) /;
 
 /**
- * How often a claim may have counted as an attempt without a failed run, between two times of a run:
- * its process was stopped, or could not release the claim.
+ * How often a claim may have counted as an attempt without a failed handler run, within a time
+ * span: its process was stopped, or could not release the claim.
  */
 export const mishapsIn = (machines: readonly Machine[], fromMs: number, untilMs: number): number =>
   machines

@@ -26,7 +26,9 @@ type Outcome = {
   }[];
 };
 
-/** Whether a handler ended during a `close` whose time ran out while calls of its process failed. */
+/**
+ * Whether a handler ended during a `close` that timed out while calls of its process were failing.
+ */
 const isCutOffByClose = ({ machine, atMs }: Effect, closes: Outcome['closes'] = []): boolean =>
   closes.some(
     (close) =>
@@ -43,8 +45,8 @@ export const byDelivery = <T extends Delivery>(all: readonly T[]): T[][] => [
 ];
 
 /**
- * The collection in which a handler with a transaction has its effect: a document with the index of
- * its run.
+ * The collection in which a transactional handler writes its effect: a document with the index of
+ * the handler run.
  */
 export const effectsCollection = 'effects';
 

@@ -1,13 +1,15 @@
-/** How often a run put a promise to the test, and where it was broken. */
+/** How often a run tested a guarantee, and the violations that it found. */
 export type Checked = { readonly tests: number; readonly broken: readonly string[] };
 
-/** A promise of `docs/internals/verification.md`, by the first words of its row. */
+/**
+ * A guarantee in `docs/internals/verification.md`, identified by the first words of its table row.
+ */
 export type SimulatedPromise<Outcome> = {
   readonly row: string;
   readonly check: (outcome: Outcome) => Checked;
 };
 
-/** Each of them is one test; `fault` says what is wrong with it. */
+/** Counts each item as one test. `fault` describes the item's violation, or returns false. */
 export const each = <T>(all: readonly T[], fault: (one: T) => string | false): Checked => ({
   tests: all.length,
   broken: all.flatMap((one) => fault(one) || []),
@@ -18,6 +20,6 @@ export const together = (...parts: readonly Checked[]): Checked => ({
   broken: parts.flatMap(({ broken }) => broken),
 });
 
-/** Each item but the first, with the one before it. */
+/** Each pair of consecutive items. */
 export const pairsOf = <T>(all: readonly T[]): (readonly [T, T])[] =>
   all.slice(1).map((one, index) => [all[index] as T, one]);

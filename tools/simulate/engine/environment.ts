@@ -15,8 +15,8 @@ export const calmBroker = { duplicate: 0, detour: 0, lostAck: 0 };
 export type Stage = ReturnType<typeof createStage>;
 
 /**
- * What a run of any scenario has: its time, chance and story, the databases, and machines whose
- * calls go wrong as planned.
+ * What every scenario needs for a run: virtual time, random numbers, the timeline, the databases,
+ * and machines whose calls fail as planned.
  */
 export function createStage(plan: Troubles, isTold: boolean) {
   const story: string[] = [];
@@ -33,7 +33,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
     if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
   };
   const rollout = { isFinished: !plan.release };
-  // Some runs of `services` have version 0.3.0 without being mixed runs.
+  // Some runs of the `services` scenario use version 0.3.0 without being mixed runs.
   const { release = '0.3.0', releaseChance = 0.5 } = plan;
   let downUntilMs = 0;
   const isDown = () => time.nowMs() < downUntilMs;
@@ -49,11 +49,11 @@ export function createStage(plan: Troubles, isTold: boolean) {
     tell,
     isDown,
     documents,
-    /** Once it is finished, every new machine runs the current version. */
+    /** After the rollout has finished, every new machine runs the current version. */
     rollout,
     misfortunes: misfortunes.struck,
     redis: createRedis(time.nowMs),
-    /** Looks into Firestore, without a call. */
+    /** Reads a Firestore collection directly, without a simulated call. */
     all: <T>(collection: string): T[] =>
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
@@ -72,7 +72,9 @@ export function createStage(plan: Troubles, isTold: boolean) {
         tell,
       });
     },
-    /** Calls, deliveries and handlers go wrong again, as in the first minutes. */
+    /**
+     * Injects faults into calls, deliveries and handlers again, as in the first minutes of the run.
+     */
     resumeTrouble(forMs: number): void {
       troubledUntilMs = sinceMs() + forMs;
     },

@@ -3,8 +3,7 @@ import { calmBroker, calmCalls } from './environment.ts';
 import { createDice, type Dice } from './random.ts';
 
 /**
- * A `restart` calls `close`. After it, and after a kill, another process takes the place in
- * `forMs`.
+ * A `restart` calls `close`. After a restart or a kill, a replacement process starts in `forMs`.
  */
 export type Disaster = {
   readonly kind: 'kill' | 'freeze' | 'outage' | 'restart';
@@ -13,7 +12,7 @@ export type Disaster = {
   readonly forMs: number;
 };
 
-/** What goes wrong in a scenario whose processes all use `connect`. */
+/** The faults of a scenario whose processes all use `connect`. */
 export type TroubledPlan = Troubles & {
   readonly disasters: readonly Disaster[];
   readonly handler: Omit<HandlerTrouble, 'failover'>;
@@ -24,8 +23,8 @@ export type TroubledPlan = Troubles & {
 };
 
 /**
- * No call fails, no clock is wrong, and no process stops without `close`. Such a run is held to
- * exact counts and times.
+ * Whether no call fails, no clock is wrong, and no process stops without `close`. Such a run is
+ * checked against exact counts and times.
  */
 export const isCalm = ({
   calls,
@@ -42,7 +41,7 @@ export const isCalm = ({
   ) &&
   disasters.every(({ kind }) => kind === 'restart');
 
-/** Also, no message is delivered twice unless it was nacked. */
+/** Whether the plan is calm, and also delivers no message twice unless the message was nacked. */
 export const hasNoCopies = (plan: TroubledPlan): boolean =>
   isCalm(plan) && plan.broker.duplicate === 0 && plan.broker.lostAck === 0;
 
@@ -77,7 +76,7 @@ export function troublesOf(
       place: below(places.length),
       forMs: below(pick(2_000, minute)),
     };
-    // The next process is closed while it still subscribes.
+    // The replacement process is closed while it is still subscribing.
     return kind === 'restart' && isBelow(0.3)
       ? [first, { ...first, atMs: first.atMs + first.forMs + below(80) }]
       : [first];
@@ -92,7 +91,7 @@ export function troublesOf(
       slow: chance(0.12),
       frozen: chance(0.005),
     },
-    // The longer one outlasts the time for which `close` waits.
+    // The larger `slowMs` exceeds the time for which `close` waits.
     handler: {
       fails: chance(0.3),
       slow: chance(0.5),

@@ -4,17 +4,17 @@ import type { Library } from '../toolkit/library.ts';
 import type { Dice } from './random.ts';
 import type { VirtualTime } from './virtual-time.ts';
 
-/** How likely a call of a machine to a service is to end badly. */
+/** The probability of each fault in a call from a machine to a service. */
 export type CallTrouble = {
-  /** It never arrives. */
+  /** The call never reaches the service. */
   readonly refused: number;
-  /** It is done, and its caller hears an error. */
+  /** The call is applied, but the caller gets an error. */
   readonly lost: number;
-  /** Its caller hears an error, and it is done long after that. */
+  /** The caller gets an error, and the call is applied much later. */
   readonly late: number;
-  /** It takes seconds. */
+  /** The call takes seconds. */
   readonly slow: number;
-  /** The machine is frozen before it hears the answer. */
+  /** The machine freezes before it receives the response. */
   readonly frozen: number;
 };
 
@@ -25,14 +25,14 @@ export type Machine = {
   isAlive(): boolean;
   /** Alive and not frozen. */
   isRunning(): boolean;
-  /** Resolves when it is killed. */
+  /** Resolves when the machine is killed. */
   readonly killed: Promise<undefined>;
-  /** When it was stopped, for a while or for good. */
+  /** The times at which the machine was stopped, temporarily or permanently. */
   readonly stops: readonly number[];
   /** When each of its freezes ends. */
   readonly thaws: readonly number[];
   /**
-   * Its calls that failed or were slow. `arrivesAtMs`: when the call reaches its service, or is
+   * The machine's failed or slow calls. `arrivesAtMs` is when the call reaches its service, or is
    * refused.
    */
   readonly badCalls: readonly {
@@ -40,31 +40,35 @@ export type Machine = {
     readonly atMs: number;
     readonly arrivesAtMs: number;
   }[];
-  /** How many timers of its program are set: each holds what it is to work on in memory. */
+  /** The number of its program's pending timers. Each timer keeps its work in memory. */
   timers(): number;
-  /** When it last called a service. */
+  /** When the machine last called a service. */
   calledAtMs(): number;
   kill(): void;
   /**
-   * Ends a process that has answered all its requests. That is no stop, so it excuses no repeat.
+   * Ends a process that has answered all its requests. This does not count as a stop, so it excuses
+   * no repeated effect.
    */
   exit(): void;
-  /** Takes its CPU away until `resume`. That is a stop only if a request is still open. */
+  /** Takes the CPU away until `resume`. This counts as a stop only if a request is still open. */
   suspend(isRequestOpen: boolean): void;
-  /** What became due meanwhile happens at once. */
+  /** Ends a suspension. Events that became due meanwhile run at once. */
   resume(): void;
-  /** Nothing of it happens until then; what came meanwhile happens at once after that. */
+  /**
+   * Runs nothing on the machine until `untilMs`. Events that became due meanwhile run directly
+   * afterwards.
+   */
   freeze(untilMs: number): void;
-  /** Runs on this machine, as soon as it can. */
+  /** Runs a function on this machine as soon as the machine is able to. */
   here(run: () => void): void;
   /**
-   * Does something at a service, and hears of it; `failure` is what it hears where the service
-   * gives no answer.
+   * Applies an operation at a service, and returns the result. `failure` is the error for a call
+   * that gets no response.
    */
   call<T>(what: string, apply: () => T | Promise<T>, failure?: () => Error): Promise<T>;
   /**
-   * A service, each of whose methods is a call of this machine. Each version of the library knows
-   * errors of its own class alone.
+   * Wraps a service, so that each method becomes a call of this machine. Each version of the
+   * library recognizes only its own error class.
    */
   reach<Port extends object>(
     port: Port,
@@ -78,21 +82,21 @@ export type MachineParts = {
   readonly library: Library;
   readonly time: VirtualTime;
   readonly dice: Dice;
-  /** How far its clock is ahead. */
+  /** How far the machine's clock is ahead. */
   readonly skewMs: number;
   readonly trouble: () => CallTrouble;
-  /** A service that is down for everybody refuses all calls. */
+  /** During an outage, the services refuse the calls of all machines. */
   readonly isDown: () => boolean;
   readonly tell: (text: () => string) => void;
 };
 
-/** A call that its caller has given up is done after so long at most. */
+/** The longest time until a call that its caller has abandoned is applied. */
 export const lateMs = 90_000;
 /**
  * A turn of the event loop takes as long as in a busy process, so that requests often share a call.
  */
 const turnMs = 8;
-/** A younger timer may be the timeout of a periodic call that is under way. */
+/** A timer that is younger than this may be the timeout of a periodic call in flight. */
 const callMs = 50;
 const lateInOutage = 0.3;
 const longestFreezeMs = 150_000;
@@ -104,7 +108,7 @@ const ends = {
   slow: 'takes seconds',
 } as const;
 
-/** What Google's clients throw for a service that gave no answer. */
+/** The error that Google's clients throw when a service gives no response. */
 export const unavailable = () =>
   Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
 
@@ -124,14 +128,17 @@ export function createMachine({
   const stops: number[] = [];
   const thaws: number[] = [];
   const badCalls: Machine['badCalls'][number][] = [];
-  /** With the instant at which each was set. */
+  /** The pending timers, with the time at which each was set. */
   const timers = new Map<() => void, number>();
   const killed = Promise.withResolvers<undefined>();
   let ids = 0;
   let calledAtMs = 0;
   let suspension: { readonly isStop: boolean; readonly due: Set<() => void> } | undefined;
 
-  /** Runs on this machine at an instant, or when it thaws; never, where it is dead by then. */
+  /**
+   * Runs a function on this machine at a given time, or when the machine thaws. A dead machine runs
+   * nothing.
+   */
   const at = (atMs: number, run: () => void): (() => void) => {
     let cancel = time.at(atMs, () => {
       if (isDead) return;
@@ -176,7 +183,7 @@ export function createMachine({
 
   const endOf = (): 'answered' | 'refused' | 'lost' | 'late' | 'slow' => {
     const { refused, lost, late, slow, frozen } = trouble();
-    // What was sent when a service went down may be done once it is back.
+    // A call that was sent as a service went down may be applied after the outage.
     if (isDown()) return dice.strikes('late', lateInOutage) ? 'late' : 'refused';
     if (dice.strikes('refused', refused)) return 'refused';
     if (dice.strikes('lost', lost)) return 'lost';
@@ -209,7 +216,7 @@ export function createMachine({
       if (end === 'late') answer(() => reject(failure()));
       record.arrivesAtMs += toMs;
       time.at(record.arrivesAtMs, () => {
-        // What is thrown at once is an answer too.
+        // A synchronous exception also counts as a response.
         const done = (async () => apply())();
         if (end === 'lost' || end === 'late') {
           const lost = () => end === 'lost' && answer(() => reject(failure()));

@@ -4,7 +4,7 @@ import type { Disaster, TroubledPlan } from './fault-plan.ts';
 import type { Machine } from './machine.ts';
 import type { Dice } from './random.ts';
 
-/** A process that subscribes. Another one takes its place when it ends. */
+/** A subscriber process, which is replaced when it ends. */
 export type Placed = {
   readonly machine: Machine;
   readonly place: number;
@@ -14,10 +14,13 @@ export type Placed = {
   shutDown(): Promise<void>;
 };
 
-/** @param machine the one that is meant, where it may no longer be the latest of its place */
+/** @param machine the target, if it may no longer be the latest process in its place */
 export type Strike = (disaster: Omit<Disaster, 'atMs'>, machine?: Machine) => void;
 
-/** Lets disasters strike these processes, and adds their successors to the list. */
+/**
+ * Returns a function that applies a disaster to these processes, and adds their replacements to the
+ * list.
+ */
 export const strikesOn =
   <App extends Placed>(
     { time, tell, beginOutage }: Stage,
@@ -54,6 +57,6 @@ export const handlerStops =
       strike({ kind: 'kill', place, forMs: dice.below(60_000) }, machine);
     else if (strikes('frozen', plan.handler.frozen))
       strike({ kind: 'freeze', place, forMs: dice.below(150_000) }, machine);
-    // Nothing goes on at once in a process that is stopped.
+    // A stopped process must not continue past this point.
     await pause(machine.system.clock, 0);
   };

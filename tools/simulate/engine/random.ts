@@ -1,21 +1,21 @@
 import { hashOf, seededRandom } from '../../../src/emulator/core/faults.ts';
 
 /**
- * Chance in one part of a run. What another part draws changes nothing here, so that a run can be
- * shortened.
+ * The random numbers of one part of a run. They are independent of what other parts draw, so that a
+ * run can be minimized.
  */
 export type Dice = {
   next(): number;
-  /** A whole number from 0 to below `limit`. */
+  /** An integer from 0 to `limit`, exclusive. */
   below(limit: number): number;
   isBelow(chance: number): boolean;
-  /** As `isBelow`, for what goes wrong: it is told, and can be spared. */
+  /** Like `isBelow`, but for a fault. The fault is recorded, and the minimizer can suppress it. */
   strikes(what: string, chance: number): boolean;
 };
 
 /**
- * What went wrong by chance in a run, by a name that a repeated run gives it again; and what is
- * spared there.
+ * The random faults of a run: `struck` occurred, and `spared` are suppressed. A fault has the same
+ * name when the run is repeated.
  */
 export type Misfortunes = { readonly spared: ReadonlySet<string>; readonly struck: string[] };
 

@@ -3,8 +3,8 @@ import type { Stage } from './environment.ts';
 import type { Machine } from './machine.ts';
 
 /**
- * Asks one of some processes to do something. Where that fails, or gives no answer for a minute,
- * the caller asks again, until it is done.
+ * Asks one of several processes to do some work, and retries after a failure or a minute without a
+ * response, until the work succeeds.
  */
 export async function untilDone<Process extends { readonly machine: Machine }, T>(
   { diceOf, time }: Stage,

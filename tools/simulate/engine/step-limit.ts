@@ -1,4 +1,4 @@
-/** Every run is checked for this, in addition to the promises of its scenario. */
+/** Every run is checked for this, in addition to the guarantees of its scenario. */
 export const endsRow = 'A run ends';
 
 /** Far above the number of events in the longest correct run. */

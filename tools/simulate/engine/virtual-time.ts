@@ -1,27 +1,27 @@
 import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 
 /**
- * The one true time of a run. Everything that happens is an event at an instant; between two events
- * all that follows from the first has happened.
+ * The global clock of a run. Everything happens in timed events, and all consequences of an event
+ * run before the next event.
  */
 export type VirtualTime = {
   nowMs(): number;
-  /** @returns cancels it */
+  /** @returns a function that cancels the event */
   at(atMs: number, run: () => void): () => void;
   pause(ms: number): Promise<undefined>;
-  /** Moves to an instant at once. Events that were due earlier happen then, in their order. */
+  /** Jumps to a time. Events that were due earlier run at that time, in their original order. */
   jumpTo(atMs: number): void;
-  /** Lets everything happen that is due until then. */
+  /** Runs all events that are due up to `untilMs`. */
   runUntil(untilMs: number): Promise<void>;
 };
 
 /**
- * Has all promises go on that can. A turn of the event loop does that too, and takes three times as
- * long as all else in a run. Node has no documented name for it.
+ * Runs all pending promise callbacks. A turn of the event loop would do the same, but takes three
+ * times as long as the rest of a run. Node has no documented API for this.
  */
 const settle = (process as unknown as { readonly _tickCallback: () => void })._tickCallback;
 
-/** @param onStep is called before each event and each `runUntil`, which it fails by throwing */
+/** @param onStep is called before each event and each `runUntil`, and can throw to fail the run */
 export function virtualTime(startMs: number, onStep?: () => void): VirtualTime {
   const events = timerHeap<() => void>();
   let nowMs = startMs;
@@ -47,7 +47,7 @@ export function virtualTime(startMs: number, onStep?: () => void): VirtualTime {
     jumpTo(atMs) {
       nowMs = Math.max(nowMs, atMs);
     },
-    // Outside of promises: within one, no other goes on.
+    // Runs outside any promise callback, because other callbacks cannot be run from inside one.
     runUntil: (untilMs) =>
       new Promise((resolve, reject) =>
         setImmediate(() => {

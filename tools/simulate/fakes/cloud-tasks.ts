@@ -16,13 +16,13 @@ export type QueueParts = {
   readonly pausedUntilMs?: number;
   readonly time: VirtualTime;
   readonly dice: Dice;
-  /** The processes that a task for this release, or with a URL of its own, may reach. */
+  /** The processes that can receive a task for this release service, or a task with its own URL. */
   readonly releasers: (release: ReleaseTarget, url: string | undefined) => readonly Releaser[];
-  /** Tasks come twice and late as often as messages do. */
+  /** Tasks are duplicated and delayed as often as messages are. */
   readonly trouble: () => BrokerTrouble;
 };
 
-/** A dispatch without an answer is over after so long. */
+/** A dispatch without a response times out after this long. */
 const deadlineMs = 600_000;
 const longestPauseMs = 60_000;
 
@@ -36,13 +36,13 @@ export type Queue = {
   /** @param creator the name of the machine that calls */
   schedulerFor(release: ReleaseTarget, creator: string): Scheduler;
   waiting(): number;
-  /** Every task that there was. */
+  /** Every task that was ever created. */
   readonly created: readonly CreatedTask[];
 };
 
 /**
- * Queues that dispatch each task at least once, at its time or later, and keep its name taken for
- * ever.
+ * Queues that dispatch each task at least once, at its scheduled time or later, and never free a
+ * task's name.
  */
 export function createQueue({
   pausedUntilMs = 0,

@@ -4,14 +4,14 @@ import type {
   DeadLetterSubscription,
 } from '../../../src/shared/failures/redrive/subscription.ts';
 
-/** A pulled letter is kept from other pulls for so long. */
+/** A pulled dead letter is hidden from other pulls for this long. */
 const heldMs = 60_000;
 
 export type Letters = {
   readonly box: DeadLetterSubscription;
   add(message: OutgoingMessage): string;
   waiting(): number;
-  /** Looks at the letters that are not acked, without a delivery. */
+  /** Returns the unacked dead letters without delivering them. */
   peek(): readonly DeadLetterMessage[];
 };
 

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Firestore } from '@google-cloud/firestore';
 
-/** An instant as Firestore's client tells it. */
+/** A timestamp as Firestore's client returns it. */
 class Instant {
   readonly seconds: number;
   readonly nanoseconds: number;
@@ -45,21 +45,21 @@ type Asked = {
   readonly selected?: readonly string[];
 };
 type Found = { readonly id: string; readonly kept: Kept };
-/** `key`: its values in the order of a query. */
+/** `key` has the document's values of the fields that the query sorts by. */
 type Keyed = Found & { readonly key: unknown[] };
 
 /** An error as the client throws it. */
 const coded = (code: number, text: string) =>
   Object.assign(new Error(`${code}: ${text}`), { code });
 const codes = { notFound: 5, alreadyExists: 6, failedPrecondition: 9, aborted: 10 } as const;
-/** Stands in a write for the instant of its commit. */
+/** The placeholder for the commit time in a write. */
 const ofCommit = Symbol('the instant of the commit');
 
-/** What Firestore holds in a run: documents, each with the instant of its last change. */
+/** The simulated Firestore's data: documents, each with the time of its last change. */
 export type Documents = {
   get(collection: string, id: string): Kept | undefined;
   find(asked: Asked): Found[];
-  /** All of the writes, or an error and none. */
+  /** Applies all writes atomically, or throws. */
   commit(writes: readonly Write[]): Instant[];
   readonly now: () => Instant;
   /** An id for `doc()` without an argument, unique across all clients. */
@@ -97,7 +97,7 @@ export function createDocuments(nowMs: () => number): Documents {
       return at;
     }
     const next = { ...(kind === 'update' && there?.fields), ...(stored(fields, at) as Fields) };
-    // A write that changes nothing keeps the instant of the last one.
+    // A write that changes nothing keeps the document's update time.
     if (there && isDeepStrictEqual(next, there.fields)) return there.updatedAt;
     documents.set(ref.id, { fields: next, createdAt: there?.createdAt ?? at, updatedAt: at });
     return at;
@@ -129,7 +129,7 @@ export function createDocuments(nowMs: () => number): Documents {
       });
       const direction = asked.isDescending ? -1 : 1;
       const order = (a: Keyed, b: Keyed) => direction * comparedAll(a.key, b.key);
-      // A listener asks for its one document again after each commit.
+      // Avoids a sort, because a listener repeats its query for one document after each commit.
       const isFirstEnough = most === 1 && within.length > 0;
       return (isFirstEnough ? [within.reduce((a, b) => (order(a, b) < 0 ? a : b))] : within)
         .toSorted(order)
@@ -171,7 +171,7 @@ export function createDocuments(nowMs: () => number): Documents {
   };
 }
 
-/** A nested field brings its whole map. */
+/** Selects fields. A nested path selects its whole top-level map. */
 const picked = (fields: Fields, paths: readonly string[]): Fields =>
   Object.fromEntries(
     paths
@@ -182,7 +182,7 @@ const picked = (fields: Fields, paths: readonly string[]): Fields =>
 const isPlain = (value: unknown): value is Fields =>
   typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
 
-/** A value as it is kept: a copy, with instants in place of dates. */
+/** A value in its stored form: a copy, with timestamps in place of dates. */
 function stored(value: unknown, at: Instant): unknown {
   if (value === ofCommit) return at;
   if (value instanceof Date) return Instant.of(value.getTime() * 1_000);
@@ -201,7 +201,7 @@ function valueAt(id: string, fields: Fields, field: string): unknown {
     .reduce<unknown>((value, name) => (isPlain(value) ? value[name] : undefined), fields);
 }
 
-/** `undefined`: values of two kinds, which no inequality compares. */
+/** Returns `undefined` for values of different types, which no inequality matches. */
 function compared(a: unknown, asked: unknown): number | undefined {
   const b = asked instanceof Date ? Instant.of(asked.getTime() * 1_000) : asked;
   if (a instanceof Instant && b instanceof Instant) return Number(a) - Number(b);
@@ -241,10 +241,10 @@ const protoOf = (at: Instant | undefined) => ({ seconds: at?.seconds, nanos: at?
 type Ref = { readonly parent: string; readonly id: string; readonly path: string };
 
 export type Connection = {
-  /** One request to Firestore: what it does there is done when it arrives, if it does. */
+  /** One request to Firestore. `apply` runs when the request arrives, if it arrives at all. */
   readonly call: <T>(what: string, apply: () => T) => Promise<T>;
   readonly pause: (ms: number) => Promise<void>;
-  /** Has something happen where the client runs. */
+  /** Runs a function on the client's machine. */
   readonly here: (run: () => void) => void;
 };
 
@@ -383,7 +383,7 @@ export function documentsClient(
   const commit = (writes: readonly Write[]) =>
     call(`the write of ${pathsOf(writes)}`, () => documents.commit(writes));
 
-  /** Each write has a fate of its own, and the response waits for the slowest. */
+  /** Each write succeeds or fails separately, and the response waits for the slowest write. */
   const batchWrite = async (writes: readonly Write[]) => {
     const results = await Promise.allSettled(writes.map((write) => commit([write])));
     return {
@@ -398,7 +398,10 @@ export function documentsClient(
     };
   };
 
-  /** One try: what it has read must be so still at each further read, and when it commits. */
+  /**
+   * One attempt of a transaction. It aborts if anything that it has read has changed by a later
+   * read or by the commit.
+   */
   const transact = async <T>(work: (transaction: object) => Promise<T>): Promise<T> => {
     const writes: Write[] = [];
     const seen: (() => boolean)[] = [];

@@ -37,6 +37,6 @@ export function startSchedule({ time, programs, diceOf }: World): void {
     post('/sweep');
     time.at(time.nowMs() + minute, tick);
   };
-  // Between the whole minutes, at which a run counts the timers of processes at rest.
+  // Ticks are offset from the whole minutes, at which a run counts the timers of idle processes.
   time.at(startMs + minute / 2, tick);
 }

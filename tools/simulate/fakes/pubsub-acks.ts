@@ -2,7 +2,10 @@ import type { Machine } from '../engine/machine.ts';
 
 /** The acks and nacks of one client. */
 export interface AckBatches {
-  /** Call this for each delivery. @returns sends the delivery's answer with the next batch */
+  /**
+   * Call this for each delivery.
+   * @returns a function that sends the delivery's ack or nack with the next batch
+   */
   expect(): (send: () => void) => void;
   /** Resolves once Pub/Sub has the answer to every delivery so far. */
   allSent(): Promise<void>;

@@ -7,18 +7,20 @@ export type OrderedParts = {
   readonly dice: Dice;
   receiverOf(subscription: Subscription): Receiver | undefined;
   /**
-   * Starts the ack deadline of a delivery; `onEnd` follows its ack, nack or expiry.
-   * @returns hands it to the receiver
+   * Starts the ack deadline of a delivery. `onEnd` is called after the ack, nack or expiry.
+   * @returns a function that hands the delivery to the receiver
    */
   lease(taken: Taken, receiver: Receiver, onEnd: (isAcked: boolean) => void): () => void;
-  /** Undoes the ack of a message. */
+  /** Undoes the ack of a message, so that it is delivered again. */
   takeBack(taken: Taken): void;
   backOffMs(taken: Taken): number;
   onItsWayMs(): number;
   isDuplicated(): boolean;
 };
 
-/** The messages of one key, from the first one that must still be delivered. */
+/**
+ * The messages of one ordering key, starting with the first message that must still be delivered.
+ */
 type Key = { readonly messages: Taken[]; isOutstanding: boolean };
 
 const largestBatch = 4;
@@ -27,10 +29,10 @@ const longestGapMs = 400;
 
 /**
  * Delivers by ordering key as Pub/Sub does (docs/internals/facts.md, A.6). A key has one
- * outstanding batch, which goes to any receiver and arrives in order; a push has one message. A
- * message that is delivered again takes all later ones of its key with it, even acked ones.
+ * outstanding batch, which goes to any receiver and arrives in order. A push has one message. When
+ * a message is redelivered, so are all later messages of its key, even if they were acked.
  *
- * @returns adds a message
+ * @returns a function that adds a message
  */
 export function createOrderedDelivery(parts: OrderedParts): (taken: Taken) => void {
   const { time, dice } = parts;

@@ -13,7 +13,7 @@ export type Receiver = {
   readonly machine: Machine;
   /** For how long a pull extends the ack deadline of a delivery. */
   readonly extendsForMs?: number;
-  /** How many unacked messages it gets from a subscription that `hasFlowControl`. */
+  /** The most unacked messages that the receiver gets from a subscription with `hasFlowControl`. */
   readonly maxMessages?: number | undefined;
   receive(
     message: Message,
@@ -22,11 +22,11 @@ export type Receiver = {
 };
 
 export type BrokerTrouble = {
-  /** Of a message: that it is delivered twice at the same time. */
+  /** The probability that a message is delivered twice at the same time. */
   readonly duplicate: number;
-  /** Of a delivery: that it comes seconds later than others. */
+  /** The probability that a delivery arrives seconds later than others. */
   readonly detour: number;
-  /** Of an ack, a nack or an extension of the ack deadline: that it does not reach the broker. */
+  /** The probability that an ack, a nack or a deadline extension does not reach the broker. */
   readonly lostAck: number;
 };
 
@@ -35,7 +35,7 @@ export interface Delivery {
   readonly key: string;
   readonly machine: Machine;
   readonly beganAtMs: number;
-  /** Absent while the broker waits for an answer. */
+  /** Absent while the broker waits for an ack or nack. */
   end?: { readonly kind: 'ack' | 'nack' | 'expiry'; readonly atMs: number };
 }
 
@@ -50,7 +50,7 @@ export type BrokerParts = {
   readonly trouble: () => BrokerTrouble;
   /** During an outage no ack deadline is extended. */
   readonly isDown: () => boolean;
-  /** Told of each ack that reaches the broker. */
+  /** Called for each ack that reaches the broker. */
   readonly onAck: (subscription: string, key: string, reason: string | undefined) => void;
   readonly tell: (text: () => string) => void;
 };
@@ -63,23 +63,26 @@ export type Subscription = {
   /** A delivery that is neither answered nor extended within this time is repeated. */
   readonly ackDeadlineMs: number;
   readonly filter?: (attributes: OutgoingMessage['attributes']) => boolean;
-  /** How much later than others a message is first delivered; never, if that is infinite. */
+  /**
+   * The extra delay before a message's first delivery. With an infinite delay, it is never
+   * delivered.
+   */
   readonly lateMsOf?: (message: OutgoingMessage) => number;
-  /** The filter as a subscriber reads it. */
+  /** The filter expression that a subscriber sees in the subscription's metadata. */
   readonly filterText?: string;
   /** Pub/Sub counts deliveries only under a dead-letter policy. */
   readonly hidesAttempts?: boolean;
-  /** It has message ordering. */
+  /** Whether the subscription has message ordering. */
   readonly isOrdered?: boolean;
-  /** It delivers the oldest messages first, within each receiver's limit. */
+  /** Whether the subscription delivers the oldest messages first, within each receiver's limit. */
   readonly hasFlowControl?: boolean;
-  /** Its metadata show no retry policy. */
+  /** Whether the subscription's metadata show no retry policy. */
   readonly hasNoPolicy?: boolean;
-  /** The minimum back-off of its retry policy. */
+  /** The minimum back-off of the subscription's retry policy. */
   readonly minBackOffMs?: number | undefined;
   /** A retry policy whose back-off doubles with each failed delivery, as in the emulator. */
   readonly doublingBackOff?: DoublingBackOff | undefined;
-  /** Its dead-letter policy removes a message after so many deliveries. */
+  /** The dead-letter policy removes a message after this many deliveries. */
   readonly maxDeliveryAttempts?: number | undefined;
   /** Called with each message that the policy removes, and the number of its deliveries. */
   readonly onForward?: (published: Published, deliveries: number) => void;
@@ -88,7 +91,7 @@ export type Subscription = {
   readonly retainedFromMs?: number;
 };
 
-/** After so many deliveries a nacked message has a longer back-off. */
+/** After this many deliveries, a nacked message has a longer back-off. */
 const quickAttempts = 6;
 const longestBackOffMs = 60_000;
 
@@ -102,25 +105,27 @@ export type Broker = {
   unsubscribe(subscription: string): void;
   metadataOf(subscription: string): SubscriptionMetadata;
   /**
-   * Delivers a subscription's messages to this receiver too, while its machine is alive.
-   * @returns detaches the receiver
+   * Adds a receiver to a subscription, for as long as the receiver's machine is alive.
+   * @returns a function that detaches the receiver
    */
   attach(subscription: string, receiver: Receiver): () => void;
   /** Delivers the messages from this time on again, and acks the earlier ones. */
   seek(subscription: string, fromMs?: number): void;
   /** The messages that a subscription has yet to deliver, or whose ack it awaits. */
   backlogOf(subscription: string): readonly Published[];
-  /** The publish time of the oldest of them, or the present. */
+  /**
+   * The publish time of the oldest message in the backlog, or the current time if there is none.
+   */
   backlogStartMs(subscription: string): number;
   /** The messages that a dead-letter policy has removed. */
   readonly forwarded: readonly Published[];
-  /** Every delivery, in the order of their beginnings. */
+  /** Every delivery, ordered by start time. */
   readonly deliveries: readonly Delivery[];
   keyOf(stream: string, seq: number): string;
   waiting(): number;
   /** Whether a machine receives the messages of any subscription. */
   deliversTo(machine: Machine): boolean;
-  /** Everything that was published, in that order. */
+  /** Every published message, in publish order. */
   readonly log: readonly Published[];
 };
 
@@ -129,7 +134,7 @@ export type Published = {
   readonly outgoing: OutgoingMessage;
   readonly messageId: string;
   readonly publishTimeMs: number;
-  /** The subscriptions that got it. */
+  /** The subscriptions that received the message. */
   readonly takenBy: Set<string>;
 };
 
@@ -167,7 +172,10 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     return alive[dice.below(alive.length)];
   };
 
-  /** Starts the ack deadline of one delivery. @returns hands it to the receiver, on its machine */
+  /**
+   * Starts the ack deadline of one delivery.
+   * @returns a function that hands the delivery to the receiver, on the receiver's machine
+   */
   const lease = (
     taken: Taken,
     receiver: Receiver,
@@ -217,12 +225,13 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
       );
       cancel();
       delivery.end ??= { kind, atMs: time.nowMs() };
-      // Without its answer a delivery is no longer extended either.
+      // If the ack or nack is lost, the client also stops extending the deadline, so the delivery
+      // expires.
       const isLost = dice.strikes('ack lost', trouble().lostAck);
       if (isLost && !isExpired)
         time.at(time.nowMs() + subscription.ackDeadlineMs, () => onEnd(false));
       if (isLost) return;
-      // An expired delivery has been repeated already. Its ack may still count.
+      // An expired delivery has already been repeated, but its ack may still count.
       if (kind === 'ack' && !taken.isAcked) {
         remove(taken);
         onAck(subscription.name, key, reason);

@@ -9,14 +9,14 @@ type Kept = Pick<Stored<DedupRecord>, 'record' | 'version' | 'writtenAtMs'> & {
 };
 
 /**
- * A Redis that may forget: each record has its time to live, and a failover takes the last writes
- * back.
+ * A Redis that can lose data: each record has a time to live, and a failover undoes the latest
+ * writes.
  */
 export type SimulatedRedis = {
   readonly records: RecordStore<DedupRecord>;
   readonly done: DoneCache;
   readonly counts: Pick<RedisStore, 'duplicates' | 'duplicatesIn'>;
-  /** Another server takes over, without what was written since the instant. */
+  /** Simulates a failover that loses all writes since `sinceMs`. */
   forget(sinceMs: number): void;
 };
 

@@ -17,7 +17,7 @@ export const childrenOf = (node: object): readonly SyntaxNode[] =>
 export const parse = (text: string): readonly SyntaxNode[] =>
   childrenOf(parseAst(text, { lang: 'ts', preserveParens: false }));
 
-/** The nodes that pass a test and are not inside another one that does. */
+/** The outermost nodes that pass a test. */
 export const outermost = (
   node: SyntaxNode,
   test: (node: SyntaxNode) => boolean,

@@ -2,26 +2,28 @@ import type { Troubles } from '../scenarios/basic/plan.ts';
 
 type Ran = { readonly isBroken: boolean; readonly misfortunes: readonly string[] };
 
-/** What may be left out of a plan: items of these lists, and all processes but so many. */
+/**
+ * What may be removed from a plan: items of these lists, and processes down to a minimum number.
+ */
 export type Cuts<List extends string> = {
   readonly lists: readonly List[];
   readonly leastPlaces: number;
 };
 
-/** Of a list half, then quarters, … then single items are left out. */
+/** Filters that remove each half of a list, then each quarter, and so on down to single items. */
 function* cutsOf(length: number): Generator<(index: number) => boolean> {
   for (let size = Math.ceil(length / 2); size >= 1; size = size === 1 ? 0 : Math.ceil(size / 2))
     for (let from = 0; from < length; from += size)
       yield (index) => index < from || index >= from + size;
 }
 
-/** With less in it a run draws other chances, so that each cut is tried with some. */
+/** A smaller plan draws different random numbers, so each cut is tried several times. */
 const tries = 12;
 
 /**
- * The fewest messages, processes, commands, disasters and misfortunes with which a run still breaks
- * the same promise.
- * @param run tells whether it is broken, and what went wrong by chance
+ * Minimizes a plan to the fewest messages, processes, commands, disasters and random faults that
+ * still violate the same guarantee.
+ * @param run reports whether the guarantee is violated, and which random faults occurred
  */
 export async function shortened<
   List extends string,

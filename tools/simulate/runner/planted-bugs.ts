@@ -43,7 +43,7 @@ function recordedRuns(planted: readonly Protection[]): Job {
 }
 
 export type Findings = {
-  /** By the name of a protection, a seed that fails without that protection. */
+  /** For each protection's name, a seed that fails without that protection. */
   readonly failingSeeds: ReadonlyMap<string, number>;
   /** A seed finds a planted bug only if the seed passes without that bug. */
   readonly brokenWithoutBug: readonly Broken[];

@@ -36,8 +36,8 @@ const byRemainder: readonly ScenarioName[] = [
 ];
 
 /**
- * These scenarios have their own ranges of seeds, so that all other seeds keep their scenarios. Each
- * adds one run for `every` so many seeds.
+ * These scenarios have their own ranges of seeds, so that all other seeds keep their scenarios.
+ * Each adds one run per `every` seeds.
  */
 const ownRanges = [
   { name: 'recovery', from: 6_000_000_000, every: 8 },
@@ -54,8 +54,7 @@ const ownRangeOf = (seed: number) =>
 export const isInOwnRange = (seed: number): boolean => ownRangeOf(seed) !== undefined;
 
 /**
- * Apart from the scenarios themselves, so that a thread can choose seeds before it loads the
- * toolkit.
+ * Kept separate from the scenarios, so that a thread can choose seeds before it loads the toolkit.
  */
 export function scenarioNameOf(seed: number): ScenarioName {
   const own = ownRangeOf(seed);
@@ -65,7 +64,7 @@ export function scenarioNameOf(seed: number): ScenarioName {
   return byRemainder[seed % byRemainder.length] ?? 'basic';
 }
 
-/** The runs for a range of seeds: each of them, and those that the own ranges add. */
+/** The seeds to run for a range: the range itself, and the seeds that `ownRanges` adds. */
 export const runsOf = (first: number, count: number): number[] =>
   Array.from({ length: count }, (_, index) => first + index).flatMap((seed) => [
     seed,

@@ -21,7 +21,7 @@ export const run = (job: Job, longestRunMs = 300_000): Promise<Done> =>
   new Promise((resolve, reject) => {
     const worker = new Worker(new URL('./worker.ts', import.meta.url), {
       workerData: job,
-      // What a run leaves is garbage at once.
+      // Almost all objects of a run are short-lived.
       resourceLimits: { maxYoungGenerationSizeMb: 64 },
     });
     const stop = (seed: number) => {

@@ -31,16 +31,16 @@ export type Broken = {
   readonly removed?: string | undefined;
 };
 export type Tested = { readonly runs: number; readonly times: number };
-/** The seed whose run begins; `undefined` after the last one. */
+/** The seed whose run is starting, or `undefined` after the last run. */
 export type Progress = { readonly running: number | undefined };
 export type Done = {
   readonly seeds: number;
   readonly messages: number;
   readonly kills: number;
   readonly faults: number;
-  /** In how many runs each promise was put to the test, and how often. */
+  /** For each guarantee, how many runs tested it, and how often. */
   readonly tests: Readonly<Record<string, Tested>>;
-  /** The same for each situation that a scenario is there to bring about. */
+  /** The same counts for each situation that a scenario is meant to produce. */
   readonly situations: Readonly<Record<string, Tested>>;
   readonly broken: readonly Broken[];
   readonly story: readonly string[];
@@ -51,7 +51,7 @@ const releaseOf = (seed: number) => (isMixed ? (release ?? mixedReleaseOf(seed))
 // Each thread loads the whole toolkit.
 enableCompileCache();
 loadInstead(without?.sources ?? switched?.sources ?? []);
-// Thousands of errors are made on purpose, and nobody reads where.
+// Runs create thousands of errors on purpose, and their stack traces are never read.
 Error.stackTraceLimit = 0;
 const { scenarioOf } = await import('../scenarios.ts');
 

@@ -7,7 +7,7 @@ import type { MixedRelease } from '../runner/scenario-seeds.ts';
 import { releaseCommits } from './git-history.ts';
 import type { Library } from './library.ts';
 
-/** What 0.1.0 offered works today as it did, so today's types describe it. */
+/** The API of 0.1.0 is unchanged, so the current types describe it. */
 export type Released = typeof import('../../../src/entry/index.ts') &
   typeof import('../../../src/entry/firestore.ts') &
   typeof import('../../../src/entry/streams.ts') &
@@ -22,7 +22,7 @@ const sharedModules = [
   'retries/verdict',
 ].map((name) => `shared/${name}`);
 
-/** The same modules since 0.5.0. */
+/** The paths of the shared modules since 0.5.0. */
 const groupedSharedModules = [
   'core/delivery',
   'core/errors',
@@ -32,7 +32,7 @@ const groupedSharedModules = [
   'failures/retries/verdict',
 ].map((name) => `shared/${name}`);
 
-/** In 0.4.0 and 0.5.0. */
+/** The paths of the runtime's modules in 0.4.0 and 0.5.0. */
 const runtimeModules = [
   'connect/toolkit',
   ...['config/config', 'runtime', 'services', 'sink-services', 'delays/task-calls'].map(
@@ -116,7 +116,7 @@ function unpack(version: keyof Libraries): string {
     renameSync(unpacked, folder);
   } catch (error) {
     rmSync(unpacked, { recursive: true });
-    // Another process may have been quicker.
+    // Another process may have extracted the release first.
     if (!existsSync(folder))
       throw new Error(
         `cannot extract version ${version} from commit ${commit}; in a shallow clone, run git fetch --unshallow: ${textOf(error).trim()}`,

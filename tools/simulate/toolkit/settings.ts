@@ -52,8 +52,8 @@ export const billingSubscriptions = ({ splitsPlain }: Setup): readonly string[] 
   splitsPlain ? [subscriptions.billing, subscriptions.plain] : [subscriptions.billing];
 
 /**
- * A dedup layer that counts attempts writes a record for each run, so compact streams leave the
- * counting to their cursor.
+ * A dedup layer that counts attempts writes a record for each run, so compact streams count
+ * attempts in their cursor instead.
  */
 export const dedupAttemptsOf = ({ isCompact, maxAttempts }: Setup, subscription: string): number =>
   isCompact && subscription === subscriptions.billing ? 0 : maxAttempts;

@@ -85,7 +85,7 @@ export default defineConfig({
     )
       frontmatter.aside = false;
   },
-  // Anchors and braces mean what they mean on GitHub.
+  // Anchors and braces behave as on GitHub.
   markdown: {
     anchor: { slugify: (heading) => slug(heading) },
     attrs: { disable: true },

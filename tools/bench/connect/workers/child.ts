@@ -37,7 +37,7 @@ export async function startChild<Served extends Api>(module: URL): Promise<Child
   };
 }
 
-/** A function that throws ends the process. */
+/** Serves the functions to the parent process. A function that throws ends this process. */
 export function serve(api: Api): void {
   process.on('message', async ({ name, args }: { name: string; args: [never] }) =>
     process.send?.({ result: await api[name]?.(...args) }),

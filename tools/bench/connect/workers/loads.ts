@@ -47,8 +47,8 @@ export const loads = {
   },
 
   /**
-   * 256 streams whose handlers are the limit. At the default concurrency of 100,
-   * the streams would limit any number of workers to 2.56 times the throughput of one.
+   * 256 streams, with handlers as the bottleneck. At the default concurrency of 100, the streams
+   * would limit any number of workers to 2.56 times the throughput of one worker.
    */
   Slow: {
     label: 'slow handlers',
@@ -72,7 +72,7 @@ export function timingOf(handled: readonly Handled[]) {
     p50Ms: quantile(latencies, 0.5),
     p95Ms: quantile(latencies, 0.95),
     perSecond: (1_000 * ends.length) / (quantile(ends, 1) - firstSentMs),
-    /** Without the first and last eighth of the messages, when some workers have no backlog. */
+    /** Excludes the first and last eighth of the messages, when some workers have no backlog. */
     sustainedPerSecond:
       (1_000 * 0.75 * ends.length) / (quantile(ends, 0.875) - quantile(ends, 0.125)),
   };

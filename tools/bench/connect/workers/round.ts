@@ -19,7 +19,7 @@ export type Result = Readonly<Record<string, number>>;
 
 const pollMs = 50;
 const stallMs = 60_000;
-/** For the writes that follow the last handler. */
+/** The time to wait for the writes that follow the last handler. */
 const settleMs = 100;
 let rounds = 0;
 

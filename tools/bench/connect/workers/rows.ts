@@ -42,7 +42,7 @@ export function createWorkerParts() {
     const servers = await fleet.serversOf(row.store, row.latencyMs);
     const results = new Map(workerCounts.map((count) => [count, [] as Result[]]));
     for (let repeat = 1; repeat <= repeats; repeat++) {
-      // No ratio uses two workers, so they run only once.
+      // No ratio uses the result for two workers, so that count is measured only once.
       const pair = repeat % 2 === 1 ? [1, fleetSize] : [fleetSize, 1];
       const shown: string[] = [];
       for (const workerCount of repeat === 1 ? [2, ...pair] : pair) {
@@ -63,7 +63,7 @@ export function createWorkerParts() {
   };
 }
 
-/** Each process works alone, and then all work together. */
+/** Warms up each process alone, and then all processes together. */
 async function warmUp(fleet: Fleet, { store, transaction }: WorkerRow, scale: number) {
   const servers = await fleet.serversOf(store, 0);
   for (const workerCount of [...Array(fleetSize).fill(1), fleetSize])
@@ -77,7 +77,10 @@ async function warmUp(fleet: Fleet, { store, transaction }: WorkerRow, scale: nu
     });
 }
 
-/** Prints all medians of a row. @returns those of its main figure and operations, and the ratios */
+/**
+ * Prints all medians of a row.
+ * @returns the medians of the row's main figure and operation counts, and the ratios
+ */
 function summarize(row: WorkerRow, results: ReadonlyMap<number, readonly Result[]>): Figures {
   const valuesOf = (figure: string, count: number) =>
     (results.get(count) ?? []).map((result) => result[figure] ?? Number.NaN);

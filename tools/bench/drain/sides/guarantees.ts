@@ -60,8 +60,8 @@ type Row = [id: string, version: string, record: string];
 const claimsPerStatement = 50;
 
 /**
- * Claims share statements, and stay at most two statements ahead of the handlers.
- * @returns a function that tells whether its claim was written
+ * Batches claims into shared statements, which stay at most two statements ahead of the handlers.
+ * @returns a function that claims a key, and reports whether the claim was written
  */
 function shareClaims(pool: pg.Pool, handlerPool: pg.Pool) {
   const waiting: { row: Row; resolve(isClaimed: boolean): void }[] = [];

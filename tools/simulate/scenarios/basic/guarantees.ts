@@ -6,8 +6,8 @@ import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
 
 /**
- * Whether an operator may have taken the stream by force from the run of this effect, which hears
- * of that when it renews its lease.
+ * Whether an operator may have taken the stream by force from the handler run of this effect. That
+ * run notices only when it renews its lease.
  */
 const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boolean =>
   commands.some(
@@ -27,8 +27,8 @@ const wasRevived = ({ key, stream }: Bill, { commands, givenUp }: Outcome): bool
   );
 
 /**
- * How many attempts a message may have used up by an instant: its runs, and each stop or long
- * outage that may have come between a claim and its run.
+ * How many attempts a message may have used by a given time: its handler runs, plus each process
+ * stop or long outage that may have come between a claim and its run.
  */
 function attemptsBy(
   { key, atMs }: Outcome['givenUp'][number],
@@ -67,14 +67,14 @@ function attemptsBy(
   );
 }
 
-/** These hold one document for each stream, consumer or queue. */
+/** These collections permanently hold one document for each stream, consumer or queue. */
 const lasting = ['ptk-streams', 'ptk-cursors', 'ptk-consumers', 'ptk-releases'];
 
 const keysOf = (all: readonly { readonly key: string }[]): ReadonlySet<string> =>
   new Set(all.map(({ key }) => key));
 const billsOf = ({ effects, bills }: Outcome): readonly Bill[] => [...effects, ...bills];
 const hasEnded = (outcome: Outcome) => keysOf([...billsOf(outcome), ...outcome.deadLetters]);
-/** A replay has a message run again: in each round it is one of its own. */
+/** Groups by message and round, because a replay runs a message again in a new round. */
 const byMessage = <T extends Bill>(all: readonly T[]): T[][] => [
   ...Map.groupBy(all, ({ key, round }) => `${key} ${round}`).values(),
 ];
@@ -147,7 +147,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A delayed message is published once, at its due time or after it, never before',
     check({ runs, accepted, told, delayedAnew }) {
       const moves = told.filter(({ kind }) => kind === 'move');
-      // A move without an answer may have been done, though its second try came too late.
+      // A reschedule without a response may have been applied, even if its retry came too late.
       const moved = new Map(
         moves.map(({ key, answer, toMs }) => [
           key,
@@ -198,8 +198,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       for (const runs of streams.values()) {
         let highest = 0;
         for (const run of runs.filter((one) => !wasForced(one, outcome))) {
-          // What is repeated comes late: also a dead letter of a group that was not committed, if a
-          // redrive has given it new attempts.
+          // A repeated message may run out of order. So may a dead letter from an uncommitted
+          // group, if a redrive has given it new attempts.
           const isRepeated =
             runs.find((one) => one.key === run.key) !== run ||
             (plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key));
@@ -232,7 +232,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A message that has failed `FIFO_MAX_ATTEMPTS` times stops its stream',
     check(outcome) {
       const { maxAttempts } = outcome.plan.setup;
-      // 0.1.0 counts a call of the store that fails as an attempt.
+      // Version 0.1.0 counts a failed store call as an attempt.
       return each(outcome.released.length > 0 ? [] : outcome.givenUp, (one) => {
         const attempts = attemptsBy(one, outcome);
         return (
@@ -245,13 +245,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check({ deadly, failovers, plan: { setup } }) {
-      // Version 0.3.0 does not isolate a last attempt, so the current version repeats it in
-      // isolation.
+      // Version 0.3.0 does not isolate a last attempt, so the current version repeats that attempt
+      // in isolation.
       const unisolated = Number(deadly.some(({ machine }) => runsVersion030(machine)));
-      // Beside other handlers, only a fourth crash can use the last attempt.
+      // While other handlers share its process, a message can use its last attempt only at the
+      // fourth crash.
       const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
       const most = (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
-      // A death within a group of numbers counts for the first of them.
+      // A crash within a group of messages that commit together counts for the group's first
+      // message.
       const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
       return each(
         byMessage(deadly),
@@ -271,14 +273,14 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A later run of a key has a higher `fence`',
     check({ runs, released, failovers, plan: { setup } }) {
-      // After Redis has lost a record the fence is the worker's clock, which may be a minute
-      // behind; in 0.1.0 it is 1.
+      // After Redis has lost a record, the fencing token restarts from the worker's clock, which
+      // may be a minute behind. In 0.1.0, it restarts from 1.
       const isAnew = (fence: number) =>
         setup.store === 'redis' &&
         failovers.length > 0 &&
         (released.length > 0 || fence >= (startMs - minute) * 1_000);
-      // The first run of a number of a compact stream may leave no record either, nor does a
-      // transaction of 0.1.0 that crashes.
+      // The first run of a message in a compact stream may also leave no record, and so may a
+      // crashed transaction of 0.1.0.
       const isOfReleased = (fence: number) =>
         (setup.isCompact || setup.transaction) && released.length > 0 && fence < startMs;
       const fenced = byMessage(runs.filter(({ fence }) => fence !== undefined));
@@ -299,7 +301,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             [machine, run.machine].some(
               (one) => one && (released.includes(one) || runsVersion030(one)),
             );
-          // Such a transaction also overtakes a claim whose handler has not begun, and gets its next revision.
+          // Such a transaction can also overtake a claim whose handler has not begun, and then gets
+          // the record's next revision.
           const isOvertaken =
             setup.transaction &&
             run.fence === before - 1 &&

@@ -11,12 +11,12 @@ export type Handle = (
   context: Context & { readonly transaction?: Transaction },
 ) => Promise<void>;
 
-/** A message that is never given up takes so many processes down; then the run may end. */
+/** A message that is never given up kills at most this many processes, so that the run can end. */
 const mostDeaths = 15;
 
 /**
- * The user's handler in one process. It takes its time, fails, hangs, and its process is stopped
- * just before or after its effect.
+ * The user's handler in one process. The handler may be slow, fail or hang, and its process may be
+ * stopped just before or after its effect.
  */
 export function billingOn(world: World, { machine, firestore: db }: Host, place: number): Handle {
   const { plan, seen, sinceMs, isTroubled, strike, tell } = world;
@@ -34,13 +34,13 @@ export function billingOn(world: World, { machine, firestore: db }: Host, place:
       void world.time
         .pause(dice.below(500))
         .then(() => strike({ kind: 'failover', place, forMs: 0 }));
-    // Nothing goes on at once in a process that is stopped.
+    // A stopped process must not continue past this point.
     await pause(clock, 0);
   };
 
   /**
-   * A message hangs its first run alone. One that takes processes down does so until it is given
-   * up: then somebody mends the handler.
+   * A message that hangs does so only in its first run. A message that kills processes does so
+   * until it is given up, after which the handler counts as repaired.
    */
   const endsNever = (run: Run): boolean => {
     const isOfKey = ({ key }: { readonly key: string }) => key === run.key;
@@ -100,9 +100,9 @@ export function billingOn(world: World, { machine, firestore: db }: Host, place:
 }
 
 /**
- * A bill for each run whose transaction commits; and, where the handler reads, a book for each
- * stream, with its numbers in the order in which they came. What it reads protects a transaction by
- * itself.
+ * Writes a bill for each run whose transaction commits. A handler that reads also keeps a book per
+ * stream, with the sequence numbers in the order of handling. Such a read protects the transaction
+ * by itself.
  */
 async function writeWithin(
   transaction: Transaction,

@@ -11,15 +11,15 @@ import {
 import { type Command, minute } from './plan.ts';
 import type { World } from './run.ts';
 
-/** How likely a command is to be broken off half way, while things go wrong. */
+/** The probability that a command is interrupted halfway, while faults are active. */
 const brokenOff = 0.2;
-/** How likely a command is to go through `toolkit.streams`, where billing runs in the app. */
+/** The probability that a command goes through `toolkit.streams`, if billing runs in the app. */
 const throughApp = 0.4;
 const lookEveryMs = 3 * minute;
 
 /**
- * Operators give the commands of the plan, let blocked streams go on, and send dead letters again.
- * Each CLI command is a process of its own.
+ * Operators give the planned commands, resume blocked streams, and redrive dead letters. Each CLI
+ * command runs in its own process.
  */
 export function startOperators(world: World): void {
   void giveCommands(world);
@@ -31,8 +31,8 @@ export function startOperators(world: World): void {
 }
 
 /**
- * Runs the commands of one operator; one that fails or is killed answers `undefined`.
- * @param takesMs about how long a command takes
+ * Runs the commands of one operator. A command that fails or is killed returns `undefined`.
+ * @param takesMs the approximate duration of a command
  */
 function terminalOf(
   { diceOf, startHost, isTroubled, time, tell }: World,
@@ -112,8 +112,8 @@ async function giveCommands(world: World): Promise<void> {
         fifo.reset(stream, { to, force }),
       );
     if (!cursor) return undefined;
-    // A replay without an answer may have been done, so the operator goes on until one is
-    // confirmed.
+    // A replay without a response may or may not have been applied, so the operator repeats the
+    // command until it is confirmed.
     for (const from = Math.max(last + 1 - numbers, 1); ; await time.pause(10_000)) {
       const status = await give(`replay ${stream} --from ${from}`, (fifo) =>
         fifo.replay(stream, from),
@@ -165,7 +165,10 @@ async function resumeBlocked(world: World): Promise<never> {
   }
 }
 
-/** As `pubsub-toolkit redrive --as accept-new`, each minute in which there are dead letters. */
+/**
+ * Runs the equivalent of `pubsub-toolkit redrive --as accept-new` in each minute in which there are
+ * dead letters.
+ */
 async function redriveFrom(world: World, name: string, atMs: number): Promise<never> {
   const { letters, plan, time, tell } = world;
   // The command tests its store before it pulls.

@@ -9,7 +9,7 @@ export type Bill = {
   readonly round: number;
 };
 
-/** A call of the handler; `fence` is left out where its signal had aborted already. */
+/** A call of the handler. `fence` is absent if the call's signal had already aborted. */
 export type Run = Bill & {
   readonly beganAtMs: number;
   readonly machine: Machine;
@@ -17,33 +17,33 @@ export type Run = Bill & {
   readonly fence: number | undefined;
 };
 
-/** One effect of the handler, where it does not commit with the record of its message. */
+/** One effect of the handler that does not commit together with the message's record. */
 export type Effect = Run & { readonly atMs: number };
 
 /**
- * What publishers, handlers and operators write down while a run goes on. Instants are counted from
- * its beginning.
+ * What publishers, handlers and operators record during a run. Times count from the start of the
+ * run.
  */
 export type Seen = {
-  /** By key, those whose publisher was told that they are published. */
+  /** The messages whose publish was confirmed to the publisher, by key. */
   readonly accepted: Map<string, Sent>;
   /**
-   * Keys whose publisher tried again when they were due: the first try may have been released, and
-   * a move or cancel is of the second.
+   * The keys that were published again at their due time. The first copy may have been released
+   * already, so a reschedule or cancellation applies to the second copy.
    */
   readonly delayedAnew: string[];
   readonly runs: Run[];
-  /** Until when each handler takes its time. */
+  /** The time until which each handler call is busy. */
   readonly busyUntilMs: number[];
   readonly effects: Effect[];
   /** Runs that stopped because their signal had aborted. */
   readonly stopped: Run[];
-  /** Runs that never end, and runs that took their process down. */
+  /** Handler runs that never end, and handler runs that killed their process. */
   readonly hung: Run[];
   readonly deadly: Run[];
   /**
-   * Keys whose message was acked as handled, once for each ack; those without an effect or its
-   * record by then; those whose handler began after that.
+   * `acked` has a key for each ack of a handled message. `ackedUndone` has the keys that lacked an
+   * effect or a record at the ack, and `begunAgain` those whose handler started after the ack.
    */
   readonly acked: string[];
   readonly ackedUndone: string[];
@@ -54,17 +54,20 @@ export type Seen = {
    * up.
    */
   readonly givenUp: { readonly key: string; readonly atMs: number }[];
-  /** What operators were told about delayed messages. */
+  /** The results that operators got for their commands on delayed messages. */
   readonly told: (Act & { readonly answer: string })[];
-  /** Commands on streams, from when they were given until their answer. */
+  /** Commands on streams, each with the time span from request to response. */
   readonly commands: (Command & { readonly untilMs: number; readonly isDone: boolean })[];
   readonly replays: { readonly stream: string; readonly from: number; readonly round: number }[];
-  /** By stream: when a process last logged it, and when `fifo blocked` last listed it. */
+  /**
+   * By stream: when a process last logged the stream, and when `fifo blocked` last listed the
+   * stream.
+   */
   readonly loggedAtMs: Map<string, number>;
   readonly listedAtMs: Map<string, number>;
   /**
-   * Streams that did not advance for long while messages waited, once for each way in which that
-   * must be reported.
+   * Streams that stalled while messages waited, with one entry for each way in which the stall must
+   * be reported.
    */
   readonly standstills: {
     readonly stream: string;
@@ -72,10 +75,10 @@ export type Seen = {
     readonly isReported: boolean;
   }[];
   readonly failovers: number[];
-  /** Every process of the service that there was, and those of them that ran version 0.1.0. */
+  /** Every process that the service ever had, and the processes that ran version 0.1.0. */
   readonly machines: Machine[];
   readonly released: Machine[];
-  /** How many timers each of them may keep while it is idle. */
+  /** How many timers each process may keep while it is idle. */
   readonly timersAtRest: Map<Machine, number>;
 };
 
@@ -105,16 +108,16 @@ export const nothingSeen = (): Seen => ({
   timersAtRest: new Map(),
 });
 
-/** What is left of a run once nothing was wrong any more, and everything had time to end. */
+/** The final state of a run, after the faults have ended and all work has had time to finish. */
 export type Outcome = Seen & {
   readonly plan: Plan;
   /**
-   * What the handler has written, where it writes in transactions: bills, and the numbers of each
-   * stream and round in their order.
+   * What a transactional handler has written: the bills, and the sequence numbers of each stream
+   * and round in the order of handling.
    */
   readonly bills: readonly Bill[];
   readonly books: ReadonlyMap<string, readonly number[]>;
-  /** Numbers that were given, by stream. */
+  /** The assigned sequence numbers, by stream. */
   readonly numbers: ReadonlyMap<string, readonly number[]>;
   /** The toolkit's own documents. */
   readonly stored: readonly { readonly collection: string; readonly expires: boolean }[];

@@ -3,20 +3,21 @@ import { createDice } from '../../engine/random.ts';
 import type { BrokerTrouble } from '../../fakes/pubsub.ts';
 import type { MixedRelease } from '../../runner/scenario-seeds.ts';
 
-/** A message that somebody publishes; instants are counted from the beginning of the run. */
+/** A message to publish. Times count from the start of the run. */
 export type Sent = {
   readonly key: string;
   readonly atMs: number;
   /**
-   * `direct`: by `publish`. `transaction`: with a document of its publisher's. `regretted`: the
-   * same, and the transaction is rolled back. `function`: to the topic of the delay function.
+   * `direct`: by `publish`. `transaction`: in a transaction that also writes a document of the
+   * publisher. `regretted`: the same, but rolled back. `function`: to the topic of the delay
+   * function.
    */
   readonly way: 'direct' | 'transaction' | 'regretted' | 'function';
   readonly stream?: string;
   readonly dueMs?: number;
-  /** Its publisher tries again then, though it was told that the message is published. */
+  /** When the publisher publishes the message again, although the first publish was confirmed. */
   readonly againMs?: number;
-  /** What it does to its handler. */
+  /** Whether the message makes its handler hang, or kills the process. */
   readonly poison?: 'hangs' | 'kills';
 };
 
@@ -40,10 +41,7 @@ export type Command = {
   readonly force: boolean;
 };
 
-/**
- * What happens to a process, or to all of them; after a kill another one takes its place in
- * `forMs`.
- */
+/** A fault of one process or of all processes. After a kill, a replacement starts in `forMs`. */
 export type Disaster = {
   readonly kind: 'kill' | 'freeze' | 'outage' | 'failover';
   readonly atMs: number;
@@ -51,13 +49,16 @@ export type Disaster = {
   readonly forMs: number;
 };
 
-/** Which of the product's programs the service runs. Its app always publishes through `connect`. */
+/**
+ * Which of the product's programs the service runs. The service's app always publishes through
+ * `connect`.
+ */
 export type Deployment = {
   /** Billing pulls with `subscribe`, or its messages are pushed to the fifo function. */
   readonly billedBy: 'connect' | 'functions';
   /**
-   * Messages without a stream have a subscription of their own. With functions it pushes to the
-   * dedup function.
+   * Messages without a stream have a separate subscription. With functions, that subscription
+   * pushes to the dedup function.
    */
   readonly splitsPlain: boolean;
   readonly releasedBy: 'connect' | 'appengine';
@@ -72,16 +73,16 @@ export type Setup = Deployment & {
   readonly store: 'firestore' | 'redis' | 'two-tier';
   /** The handler's writes commit with the record that its message is done. */
   readonly transaction: boolean;
-  /** A handler that writes in a transaction reads there before. */
+  /** Whether a transactional handler reads in its transaction before it writes. */
   readonly reads: boolean;
   readonly ledgerAll: boolean;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
-  /** Numbers of a stream that are committed together. */
+  /** How many messages of a stream commit together. */
   readonly commitEvery: number;
-  /** What becomes of a number that has failed too often. */
+  /** What happens to a stream's message that has failed too often. */
   readonly onPoison: 'block' | 'deadLetter';
-  /** After how many failures a message is given up; 0: never. */
+  /** The number of failures after which a message is given up, or 0 for no limit. */
   readonly maxAttempts: number;
   /** Publishers number in compact mode. */
   readonly isCompact: boolean;
@@ -89,30 +90,30 @@ export type Setup = Deployment & {
   readonly hasFirstRelease: boolean;
 };
 
-/** How likely a run of a handler is to end badly. */
+/** The probability of each fault in a handler run. */
 export type HandlerTrouble = {
   readonly fails: number;
-  /** It takes up to `slowMs`. */
+  /** The handler takes up to `slowMs`. */
   readonly slow: number;
   readonly slowMs: number;
-  /** Its process is killed before or after the effect. */
+  /** The process is killed just before or after the effect. */
   readonly killed: number;
-  /** Its process is frozen there. */
+  /** The process is frozen just before or after the effect. */
   readonly frozen: number;
-  /** Redis fails over there. */
+  /** Redis fails over just before or after the effect. */
   readonly failover: number;
 };
 
-/** What goes wrong in a run of any scenario. */
+/** The faults that a run of any scenario can have. */
 export type Troubles = {
   readonly seed: number;
-  /** For so long things go wrong. */
+  /** How long faults are injected. */
   readonly troubledMs: number;
   readonly broker: BrokerTrouble;
   readonly calls: CallTrouble;
-  /** One for each process that runs at a time: how far its clock is ahead. */
+  /** How far the clock is ahead, with one entry for each concurrent process. */
   readonly skewsMs: readonly number[];
-  /** What would go wrong by chance, and does not. */
+  /** The names of the random faults that are suppressed. */
   readonly spared: readonly string[];
   /**
    * Each new process runs either this release or the current code, so the run includes rollouts
@@ -123,25 +124,22 @@ export type Troubles = {
   readonly releaseChance?: number;
 };
 
-/**
- * Everything that is to happen in a run of this scenario, so that a run can be repeated and
- * shortened.
- */
+/** All planned events of a run of this scenario, so that the run can be repeated and minimized. */
 export type Plan = Troubles & {
-  /** For so long from the start no task is dispatched. */
+  /** No task is dispatched for this long after the start. */
   readonly queuePausedMs?: number;
   readonly setup: Setup;
   readonly messages: readonly Sent[];
   readonly acts: readonly Act[];
-  /** In the order of time. */
+  /** In chronological order. */
   readonly commands: readonly Command[];
-  /** From when on an operator sends dead letters again, for each one that does. */
+  /** For each operator who redrives dead letters, the time at which that operator starts. */
   readonly redrivesAtMs: readonly number[];
   readonly disasters: readonly Disaster[];
   readonly handler: HandlerTrouble;
 };
 
-/** When each run begins. */
+/** The virtual time at which each run begins. */
 export const startMs = Date.UTC(2026, 0, 1);
 export const minute = 60_000;
 const places = 3;
@@ -163,7 +161,7 @@ export function planOf(seed: number, release?: MixedRelease): Plan {
       : dice.isBelow(0.15)
         ? 'all'
         : 'one';
-  // A function's revisions do not share traffic, and earlier versions take no wake-ups.
+  // A function's revisions do not share traffic, and earlier versions do not accept wake-ups.
   const wakesFunctions =
     billedBy === 'functions' && !hasFirstRelease && release !== '0.3.0' && dice.isBelow(0.5);
   const deployed: Plan = {
@@ -174,8 +172,8 @@ export function planOf(seed: number, release?: MixedRelease): Plan {
 }
 
 /**
- * Only a relaying app creates the tasks that a publisher did not, so without one every delayed
- * message goes through the delay function.
+ * Only a relaying app creates the tasks that a publisher failed to create. Without such an app,
+ * every delayed message goes through the delay function.
  */
 const withoutOwnDelays = (plan: Plan): Plan => ({
   ...plan,
@@ -200,7 +198,7 @@ function eventsOf(seed: number): Events {
   const streams = 1 + dice.below(2);
   const stream = () => ({ stream: `s${dice.below(streams)}` });
   const later = (atMs: number) => ({ dueMs: atMs + dice.below(8 * minute) });
-  /** Numbers that come in a burst overtake each other, and are committed in groups. */
+  /** Messages of a burst overtake each other, and are committed in groups. */
   const burstAtMs = dice.isBelow(0.4) ? when() / 2 : undefined;
   const numberedAt = () =>
     burstAtMs === undefined ? when() : Math.floor(burstAtMs) + dice.below(5_000);
@@ -251,7 +249,7 @@ function eventsOf(seed: number): Events {
       reads: dice.isBelow(0.5),
       ledgerAll: dice.isBelow(0.7),
       leaseMs,
-      // As by default, a lease outlasts some calls that get no answer.
+      // As with the defaults, a lease outlasts several store calls that time out.
       storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
       commitEvery: pick(1, 1, 5),
       onPoison: pick('block', 'deadLetter'),
@@ -261,7 +259,7 @@ function eventsOf(seed: number): Events {
     },
     acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
       if (dice.isBelow(0.5)) return [];
-      // Often just when the message is due.
+      // Often close to the message's due time.
       const thenMs = dice.isBelow(0.5)
         ? atMs + dice.below(8 * minute)
         : (dueMs ?? 0) + dice.below(400) - 200;
@@ -276,8 +274,8 @@ function eventsOf(seed: number): Events {
       forMs: dice.below(90_000),
     })),
     broker: { duplicate: chance(0.5), detour: chance(0.5), lostAck: chance(0.2) },
-    // More than a quarter of all calls for minutes, and a store may not take the end of a run for a
-    // whole lease.
+    // If more than a quarter of all calls failed for minutes, a handler's result might stay
+    // unrecorded for a whole lease.
     calls: {
       refused: chance(0.08),
       lost: chance(0.08),
@@ -298,11 +296,11 @@ function eventsOf(seed: number): Events {
     ),
   };
 
-  // What follows is rare in production too, and one kind at a time keeps a run's story short.
+  // The following events are rare in production too. One kind per run keeps the timeline short.
   const commands = (choose: () => Pick<Command, 'kind' | 'force'>) =>
     messages
       .flatMap(({ stream, atMs }): Command[] =>
-        // Mostly while the message is on its way, or its handler runs.
+        // Mostly while the message is in transit, or its handler is running.
         stream === undefined || dice.isBelow(0.5)
           ? []
           : [
@@ -348,7 +346,7 @@ function eventsOf(seed: number): Events {
   return percent < 90 ? plan : withReleased(plan);
 }
 
-/** Most messages are given up, and some of their letters are refused. */
+/** Most messages are given up, and publishing some of their dead letters fails. */
 const withDeadLetters = (plan: Events): Events => ({
   ...plan,
   setup: { ...plan.setup, onPoison: 'deadLetter', maxAttempts: 2 },
@@ -402,9 +400,7 @@ const withPausedQueue = (plan: Events): Events => ({
   ],
 });
 
-/**
- * A stream's handler hangs when the faults end, so the stream stands still for all of `maxRunMs`.
- */
+/** A stream's handler hangs when the faults end, so the stream stalls for all of `maxRunMs`. */
 const withHungStream = (plan: Events): Events => ({
   ...plan,
   messages: [
@@ -469,8 +465,8 @@ const withLostResponses = (plan: Events): Events => ({
 });
 
 /**
- * 0.1.0 is known to break promises where writes land late and processes freeze, so a run with it
- * has neither.
+ * Version 0.1.0 is known to violate guarantees under late writes and frozen processes, so a run
+ * with that version has neither.
  */
 const withReleased = (plan: Events): Events => ({
   ...plan,

@@ -23,15 +23,14 @@ export type Program = {
   /** Publishes to `orders`, outside a transaction. */
   publish(message: Outgoing): Promise<unknown>;
   readonly release: Releaser['answer'];
-  /** Takes a task for the URL of a function, where one runs here. */
+  /** Receives a task for the URL of a function, if a function runs on this machine. */
   readonly wake?: (url: string) => Releaser['answer'];
-  /** Posts to a path of the dedup and fifo functions, where they run here. */
+  /** Posts to a path of the dedup and fifo functions, if they run on this machine. */
   readonly post?: (path: string) => Promise<unknown>;
   /**
-   * How many timers its subscriptions keep while it is idle: one each for sweeps, stored retries
-   * and the retries of stored dead letters, two to watch the stored work of each other
-   * subscription, three for the checks of the listeners that they share, and one for all
-   * registrations.
+   * How many timers the program's subscriptions keep while idle: one each for sweeps, stored
+   * retries and the retries of stored dead letters, two to watch the stored work of each other
+   * subscription, three for the checks of the shared listeners, and one for all registrations.
    */
   readonly subscriberTimers: number;
 };
@@ -40,7 +39,7 @@ export type ProgramParts = {
   readonly host: Host;
   readonly services: Services;
   readonly setup: Setup;
-  /** Whether its app finishes what other processes left. */
+  /** Whether the app finishes the work that other processes have left. */
   readonly isRelay: boolean;
   readonly handle: Handle;
 };

@@ -6,9 +6,7 @@ import { type Act, minute, type Sent, startMs } from './plan.ts';
 import type { Program } from './process.ts';
 import type { World } from './run.ts';
 
-/**
- * Has the service's processes publish, cancel and move messages, each at its instant of the plan.
- */
+/** Makes the service's processes publish, cancel and reschedule messages at the planned times. */
 export function startCallers(world: World): void {
   const { plan, time } = world;
   for (const sent of plan.messages)
@@ -17,7 +15,7 @@ export function startCallers(world: World): void {
   for (const act of plan.acts) time.at(startMs + act.atMs, () => void change(world, act));
 }
 
-/** Asks any process of the service, until it is done. */
+/** Sends a request to any process of the service, and retries until it succeeds. */
 const untilAnyHas = <T>(
   world: World,
   name: string,
@@ -37,7 +35,8 @@ async function publish(world: World, sent: Sent): Promise<void> {
       const { system } = machine;
       const { firestore } = toolkit;
       tries += 1;
-      // A tracer gives each try attributes of its own, which 0.1.0 took for another message.
+      // A tracer gives each publish attempt different attributes, which 0.1.0 mistook for another
+      // message.
       const traced = !plan.setup.hasFirstRelease &&
         dueMs === undefined && { attributes: { span: system.randomId() } };
       const outgoing: Outgoing = {

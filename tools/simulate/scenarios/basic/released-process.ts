@@ -65,7 +65,7 @@ export function startReleasedProgram(
     log,
   };
   const sequencer = old.createSequencer<Transaction>({ ...outbox, mode: 'outbox' });
-  // Compact streams need a relay that knows them.
+  // The relay of 0.1.0 does not support compact streams.
   if (isRelay && !setup.isCompact) old.startRelay(outbox);
 
   const { transaction, commitEvery, onPoison, leaseMs, storeTimeoutMs, maxAttempts } = setup;

@@ -42,39 +42,39 @@ export type World = Stage & {
   readonly seen: Seen;
   readonly services: Services;
   readonly letters: Letters;
-  /** The latest process of each place. */
+  /** The latest process in each place. */
   readonly programs: readonly Program[];
   startHost(name: string, skewMs: number): Host;
   strike(disaster: Omit<Disaster, 'atMs'>): void;
   seek(subscription: string): void;
-  /** Looks into Firestore, without a call. */
+  /** Reads a cursor directly from Firestore, without a simulated call. */
   cursorOf(stream: string): Pick<Cursor, 'last' | 'round' | 'unrecorded' | 'tried'> | undefined;
-  /** The key of the message that was published under a number. */
+  /** The key of the message that was published with a sequence number. */
   keyOf(stream: string, seq: number): string;
 };
 
-/** What is not over by then stands still. */
+/** Work that is unfinished after this time is stuck. */
 const longestMs = 300 * minute;
-/** Where a failover of Redis goes back to. */
+/** A Redis failover loses the writes of this period. */
 const forgottenMs = 1_000;
 /**
- * A stream that has made no way for so many calm minutes must have been told: they cover the gap's
- * time-out, wrong clocks, and the next look.
+ * A stream that has stalled for this many minutes without faults must have been reported. The time
+ * covers the gap timeout, clock skew and the next check.
  */
 const toldAfterMinutes = 10;
 /**
- * After so long an operator restarts a process of an earlier version whose handler hangs in a
+ * After this time, an operator restarts a process of an earlier version whose handler hangs in a
  * stream.
  */
 const restartAfterMs = 13 * minute;
-/** A duplicate is counted in the store, which leaves a timer for up to twice ten seconds. */
+/** Counting a duplicate in the store leaves a timer for up to two periods of ten seconds. */
 const settleMs = 30_000;
 /** The timers of the relay and of the creation of tasks. */
 const relayTimers = 5;
 
 /**
- * The toolkit's own code in as many processes as production has, on one virtual clock, through a
- * plan of disasters.
+ * Runs the toolkit's real code in several processes, as in production, on one virtual clock and
+ * under a plan of faults.
  */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const stage = createStage(plan, isTold);
@@ -107,7 +107,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         return;
       seen.acked.push(key);
       const isBilled = [...seen.effects, ...all<Bill>('bills')].some((bill) => bill.key === key);
-      // Redis may have forgotten it already.
+      // Redis may have lost the record already.
       const isRecorded =
         plan.setup.store === 'redis' ||
         all<DedupRecord>('ptk-dedup').some((one) => one.key === key && one.state === 'done');
@@ -214,8 +214,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       : 3;
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
-  // What is repeated is repeated once a lease is over, so the run goes on for some minutes in which
-  // nothing is left.
+  // Repeats happen only after a lease expires, so the run continues for some minutes after all work
+  // is finished.
   for (
     let quiet = 0;
     (quiet < quietMinutes() || sinceMs() <= lastCallMs + settleMs) && sinceMs() < longestMs;
@@ -255,7 +255,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ),
   };
 
-  /** Whether a cursor stands in for the record of a message, or has until a replay. */
+  /**
+   * Whether a compact stream's cursor replaces the dedup record of a message, or did so until a
+   * replay.
+   */
   function isBehindCursor(key: string): boolean {
     return seen.runs.some((run) => {
       const cursor =
@@ -289,7 +292,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
 
   /**
-   * Where versions are mixed each new process has either, so that a run holds rollouts and
+   * In a mixed run, each new process has either version, so the run includes rollouts and
    * rollbacks.
    */
   function boot(place: number, life: number): void {
@@ -378,8 +381,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         if (minutes === toldAfterMinutes) seen.standstills.push({ stream, report, isReported });
       };
       count('logged', `${round} ${last}`, seen.loggedAtMs);
-      // The command waits for the default gap timeout of five minutes. That starts again when a
-      // lower message is parked, or the next one begins to run.
+      // The command waits for the default gap timeout of five minutes. The timeout restarts when a
+      // message with a lower sequence number is parked, or the next message begins to run.
       const lowest = Math.min(...parked.map(({ seq }) => seq));
       // A stream that waits for a delayed message is not listed before that message is due.
       if (!isDelayed(stream, (last ?? 0) + 1))

@@ -19,7 +19,10 @@ export interface App extends Placed {
 const allVersionsCancel = ({ release }: Plan): boolean =>
   release === undefined || release === '0.6.0';
 
-/** Beside a version that runs no delay function, a further place always has the current code. */
+/**
+ * If the released version runs no delay function, an additional process always runs the current
+ * code.
+ */
 export const placesOf = (plan: Plan): number[] => [
   ...plan.skewsMs.keys(),
   ...(allVersionsCancel(plan) ? [] : [plan.skewsMs.length]),

@@ -6,14 +6,17 @@ import { isMessage } from './publishers.ts';
 export interface Expectation {
   readonly item: Item;
   readonly last: InstructionName;
-  /** `open`: the rule lets the order of the deliveries decide. */
+  /** `open`: the protocol lets the order of the deliveries decide. */
   readonly fate: 'released' | 'cancelled' | 'open';
   readonly effects: readonly Effect[];
-  /** No instruction can have ended any copy of that message, so its number gets no tombstone. */
+  /**
+   * No instruction can have cancelled or replaced a copy of the message, so its sequence number
+   * gets no tombstone.
+   */
   readonly isUndisturbed: boolean;
 }
 
-/** What the copies of one cancellation do to the last copy of that message. */
+/** The effect of all copies of one cancellation on the last copy of the message. */
 type Effect = 'precedes' | 'ends' | 'ends as a repeat' | 'spares' | 'ends an earlier copy' | 'open';
 
 function effectOf(
@@ -37,7 +40,10 @@ function effectOf(
   return copies.some((copy) => copy.hasReachedOldVersion) ? 'open' : 'ends as a repeat';
 }
 
-/** For each delay id whose instructions were all acked before any of its messages was due. */
+/**
+ * The expectation for each delay id whose instructions were all acked before any of its messages
+ * was due.
+ */
 export const expectationsOf = ({ plan, copies: all }: Outcome): Expectation[] =>
   plan.items.flatMap((item) => {
     const copies = all.filter(({ id }) => id === item.id);

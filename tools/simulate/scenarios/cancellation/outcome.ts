@@ -2,14 +2,16 @@ import type { Machine } from '../../engine/machine.ts';
 import type { Published } from '../../fakes/pubsub.ts';
 import type { InstructionName, Item, Plan } from './plan.ts';
 
-/** One publication of an instruction, and what the delay functions did with it. */
+/** One published copy of an instruction, and what the delay functions did with that copy. */
 export interface Copy {
   readonly id: string;
   readonly name: InstructionName;
   readonly messageId: string;
   /** Infinite for a cancellation. */
   readonly dueAtMs: number;
-  /** When its first delivery began, and when a function first acked it; else infinite. */
+  /**
+   * When the first delivery began, and when a function first acked the copy. Infinite until then.
+   */
   arrivedAtMs: number;
   ackedAtMs: number;
   hasReachedOldVersion: boolean;

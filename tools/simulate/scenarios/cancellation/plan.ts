@@ -8,7 +8,7 @@ export type InstructionName = (typeof messageNames | typeof cancellationNames)[n
 
 export interface Step {
   readonly name: InstructionName;
-  /** The publisher waits so long after the result of the step before. */
+  /** How long the publisher waits after the result of the previous step. */
   readonly afterMs: number;
 }
 
@@ -20,7 +20,9 @@ export interface Item {
   readonly delayMs: number;
   /** Whether the due time counts from the publish time of each copy. */
   readonly isRelative: boolean;
-  /** Its messages have sequence numbers, and a message without a delay follows them. */
+  /**
+   * Whether the item's messages have sequence numbers. A message without a delay then follows them.
+   */
   readonly isNumbered: boolean;
 }
 
@@ -55,7 +57,7 @@ function itemOf(choices: Choices, id: string): Item {
     id,
     atMs: below(2 * minute),
     steps: instructionsOf(choices).map((name) => ({ name, afterMs: below(longestGapMs) })),
-    // The shorter delay ends while instructions are on their way.
+    // The shorter delay ends while instructions are still in transit.
     delayMs: isBelow(0.2) ? below(30_000) : 8 * minute + below(minute),
     isRelative: isBelow(0.5),
     isNumbered: isBelow(0.6),
@@ -72,7 +74,8 @@ function instructionsOf({ pick, some, below }: Choices): readonly InstructionNam
     ['message', 'cancellation', 'replacement', 'second-cancellation'],
     ['cancellation', 'message'],
   );
-  // A relay that crashes sends its last instructions again, and may crash again before their end.
+  // A relay that crashes resends its last instructions, and may crash again before it has resent
+  // them all.
   const repeats = some(0, 2, () => {
     const from = below(intended.length);
     return intended.slice(from, pick(intended.length, from + 1));

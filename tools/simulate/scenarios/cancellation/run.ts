@@ -19,13 +19,13 @@ export interface World extends Stage {
   readonly broker: Broker;
   readonly publisher: Publisher;
   readonly queue: Queue;
-  /** Every process that there was. */
+  /** Every process, including those that have ended. */
   readonly apps: readonly App[];
 }
 
-/** What is not over by then stands still. */
+/** Work that is unfinished after this time is stuck. */
 const longestMs = 60 * minute;
-/** A call that was given up may still be done, so a run goes on after nothing is left. */
+/** An abandoned call may still be applied, so a run continues after all work is finished. */
 const quietMinutes = 2;
 
 /** Publishers send messages, cancellations, replacements and repeats to the delay function. */

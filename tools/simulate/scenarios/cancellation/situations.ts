@@ -8,7 +8,7 @@ const idsWhere =
   (outcome) =>
     expectationsOf(outcome).filter(fits).length;
 
-/** What the runs of this scenario are there to bring about, and how often a run did. */
+/** The situations that this scenario is meant to produce, each with a function that counts it. */
 export const situations: Readonly<Record<string, Count>> = {
   'a message is repeated with its cancellation': idsWhere(({ effects }) =>
     effects.includes('ends as a repeat'),

@@ -18,9 +18,9 @@ export const isInBacklog = ({ behaviour, stream }: Item): boolean =>
   behaviour === 'slow' && stream !== undefined;
 
 /**
- * How often every busy stream may have a turn before a message behind them starts. The backlog of a
- * batch handler queues for slots, so the window doubles once in each round, and then one window is
- * parked in each.
+ * How many turns every busy stream may have before a message behind those streams starts. The
+ * backlog of a batch handler queues for slots, so the flow-control window first doubles once per
+ * round, and then one window of messages is parked per round.
  */
 function roundsOf(setup: Setup, streams: number, length: number): number {
   const { concurrency, flowControl } = setup;

@@ -29,7 +29,7 @@ export interface Recovery extends Span {
 function wasHeld(outcome: Outcome, item: Item, kill: Kill): boolean {
   const { machine, atMs } = kill;
   const runs = runsOf(outcome, item).filter(({ call }) => call.beganAtMs <= atMs);
-  // A message that has failed also waits for its back-off.
+  // A message that has failed also waits for its retry back-off.
   if (runs.some(({ result }) => result !== undefined)) return false;
   return (
     runs.some(({ call }) => call.machine === machine && call.endedAtMs === undefined) ||
@@ -67,7 +67,10 @@ function hadPredecessor({ plan, runs }: Outcome, { item, fromMs }: Recovery): bo
   );
 }
 
-/** From each delivery that died with its worker to the next: the ack deadline and one back-off. */
+/**
+ * The time from each delivery that was lost with its worker until the redelivery: the ack deadline
+ * and one back-off.
+ */
 const untilRedelivered = ({ deliveries }: Outcome, { id }: Item): Span[] =>
   pairsOf(deliveries.get(id) ?? [])
     .filter(([{ end }]) => end?.kind === 'expiry')

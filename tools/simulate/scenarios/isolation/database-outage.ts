@@ -3,7 +3,7 @@ import { type Machine, unavailable } from '../../engine/machine.ts';
 import type { Connection } from '../../fakes/firestore.ts';
 import type { World } from './run.ts';
 
-/** A machine's calls to the database. None that begins during an outage arrives. */
+/** A machine's calls to the database. A call that begins during an outage never arrives. */
 export const databaseCallsOf =
   ({ plan, sinceMs }: World, machine: Machine): Connection['call'] =>
   (what, apply) => {

@@ -2,12 +2,15 @@ import { type Choices, choicesOf, type Disaster } from '../../engine/fault-plan.
 import { minute } from '../basic/plan.ts';
 import { type Plan, type Setup, terraformBackOff } from './plan.ts';
 
-/** A setting or fault that any incident may have, whichever others it has. */
+/** A setting or fault that can be added to any incident, independently of the others. */
 interface Dimension {
-  /** Names its dice, so that a new dimension changes no other. */
+  /** Seeds the dimension's random numbers, so that a new dimension does not change the others. */
   readonly name: string;
   readonly chance: number;
-  /** It excuses long waits, or ends the waits of streams. */
+  /**
+   * Whether the dimension excuses long waits or ends the waits of streams, and so hides those waits
+   * from the checks.
+   */
   readonly hidesWaits?: boolean;
   add(plan: Plan, choices: Choices): Plan;
 }
@@ -17,11 +20,11 @@ const withSetup = (plan: Plan, setup: Partial<Setup>): Plan => ({
   setup: { ...plan.setup, ...setup },
 });
 
-/** An instant after the arrival of a message, when a worker is likely to hold some. */
+/** A time just after the arrival of a message, when a worker is likely to hold messages. */
 const busyInstant = ({ items }: Plan, { below, pick }: Choices): number =>
   (items[below(items.length)]?.atMs ?? 0) + below(pick(1_000, 5_000, 30_000));
 
-/** Most of a plan's faults are close to one instant, so that they meet each other. */
+/** Most faults of a plan occur at about the same time, so that they interact. */
 const instantOfFault = (plan: Plan, choices: Choices): number =>
   choices.isBelow(0.7)
     ? busyInstant(plan, choicesOf(plan.seed, 'instant')) + choices.below(3_000)
@@ -46,7 +49,7 @@ const dimensions: readonly Dimension[] = [
     name: 'duration of handlers',
     chance: 0.8,
     add(plan, { next }) {
-      // Each order of magnitude is as likely as the other.
+      // Every order of magnitude is equally likely.
       const takesMs = Math.round(shortestCallMs * (longestCallMs / shortestCallMs) ** next());
       return { ...plan, items: plan.items.map((item) => ({ takesMs, ...item })) };
     },
@@ -88,7 +91,7 @@ const dimensions: readonly Dimension[] = [
       const { pick, below } = choices;
       const outage = {
         atMs: Math.max(instantOfFault(plan, choices) - below(6_000) - 1_000, 1_000),
-        // A long one outlasts five deliveries.
+        // A long outage outlasts five deliveries.
         forMs: pick(below(minute), 3 * minute, 3 * minute),
         failsAfterMs: pick(0, 0, 20_000),
       };
@@ -101,7 +104,10 @@ const dimensions: readonly Dimension[] = [
   { name: 'a kill', chance: 0.25, hidesWaits: true, add: withDisasters('kill', 1) },
 ];
 
-/** Adds each dimension by its own chance. Half of the backlogs get none that hides their waits. */
+/**
+ * Adds each dimension with its own probability. Half of the backlog incidents get no dimension that
+ * hides waits.
+ */
 export function withDimensions(incident: Plan): Plan {
   const { seed, setup } = incident;
   const isBacklog = setup.aim === 'backlog' || setup.aim === 'sharing';

@@ -17,7 +17,7 @@ import { checkUnseenDeadLetters } from './unseen-dead-letters.ts';
 
 type Check = SimulatedPromise<Outcome>['check'];
 
-/** Earlier versions do not keep these promises. */
+/** Earlier versions do not give these guarantees. */
 const onCurrentCode =
   (check: Check): Check =>
   (outcome) =>
@@ -27,7 +27,7 @@ const onCurrentCode =
 
 function checkRetryOfStream(outcome: Outcome): Checked {
   const { items, setup, troubledMs } = outcome.plan;
-  // With fewer slots, the hanging retries ahead of it take longer than the incident.
+  // With fewer slots, the hanging retries ahead of the message take longer than the incident.
   const failed = items.filter(({ behaviour }) => behaviour === 'failsOnce' && slotsOf(setup) > 2);
   return each(
     // A stream waits for the database.
@@ -63,7 +63,7 @@ function faultOfEnd(outcome: Outcome, item: Item): string | false {
   );
 }
 
-/** A message that becomes a dead letter leaves the order. */
+/** A message that becomes a dead letter is exempt from ordering. */
 function inOrder({ plan, runs, deadLetters }: Outcome): Checked {
   const ordered = plan.items.filter(
     ({ id, stream, orderingKey }) => (stream ?? orderingKey) && !deadLetters.has(id),

@@ -35,7 +35,7 @@ function actOf({ items, runs, isTroubled }: World, id: string): Act {
   return behaviour === 'interrupted' && earlier.length >= kills ? 'healthy' : behaviour;
 }
 
-/** One message that fails, hangs or crashes does so for its whole batch. */
+/** If one message fails, hangs or crashes, its whole batch does. */
 export function handlerOf(world: World, machine: Machine, place: number): BatchHandler {
   const { sinceMs, tell } = world;
   const { clock } = machine.system;
@@ -67,7 +67,7 @@ export function handlerOf(world: World, machine: Machine, place: number): BatchH
     );
     if (acts.includes('interrupted')) {
       kill();
-      // Nothing goes on in a process that has been killed.
+      // A killed process must not continue past this point.
       await pause(clock, 0);
     }
     signal.throwIfAborted();

@@ -93,7 +93,8 @@ function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span):
   const hangs = items.some(({ behaviour }) => /hangs/i.test(behaviour));
   const isOnlySlot = slotsOf(setup) === 1;
   const kills = killsOf(outcome).filter(({ atMs }) => atMs > fromMs - leaseMs && atMs < untilMs);
-  // A standby must take over a stored message, whichever worker had the turn to look for it.
+  // A standby worker must take over a stored message, whichever worker's turn it was to look for
+  // that message.
   const leases = kills.filter(
     (kill) => setup.aim !== 'standby' || kill.place === 0 || hadDelivery(outcome, item, kill),
   ).length;
@@ -123,7 +124,10 @@ function waitsOf(outcome: Outcome, item: Item): Span[] {
   return [first, { fromMs: postponedAtMs + delayMs, untilMs: startOf(postponed + 1) }];
 }
 
-/** No time limit holds while the database is down, or until a lease ends that it could not release. */
+/**
+ * No time limit applies while the database is down, or until a lease expires that could not be
+ * released during the outage.
+ */
 const isHitByOutage = (outcome: Outcome, { atMs }: Item, { fromMs, untilMs }: Span): boolean =>
   meetsOutage(outcome, { fromMs: Math.max(fromMs - leaseMs, atMs), untilMs });
 

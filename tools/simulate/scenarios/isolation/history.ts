@@ -43,7 +43,7 @@ export const spanOf = (outcome: Outcome, { machine, beganAtMs, endedAtMs }: Call
   untilMs: (endedAtMs ?? lifeOf(outcome, machine)?.endedAtMs ?? neverMs) + bookkeepingMs,
 });
 
-/** The times at which these calls occupy so many slots of one worker. */
+/** The times at which these calls occupy the given number of slots on one worker. */
 export const occupiedBy = (outcome: Outcome, calls: readonly Call[], slots: number): Span[] =>
   [...Map.groupBy(calls, ({ machine }) => machine).values()].flatMap((ofWorker) =>
     coveredBy(
@@ -85,6 +85,8 @@ export const hadDelivery = (
     (one) => one.machine === machine && (one.end?.atMs ?? neverMs) > atMs,
   );
 
-/** Whether Pub/Sub had its ack by then, so that an unfinished message is in the database. */
+/**
+ * Whether Pub/Sub had the message's ack by then, so that an unfinished message is in the database.
+ */
 export const wasStored = ({ deliveries }: Outcome, { id }: Item, byMs: number): boolean =>
   (deliveries.get(id) ?? []).some(({ end }) => end?.kind === 'ack' && end.atMs < byMs);

@@ -9,10 +9,10 @@ import { bridged, coveredBy, intersectionOf, type Span, without } from './spans.
 // Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
 
 const boundMs = 15_000;
-/** A worker that no longer searches for streams joins with a sweep. */
+/** A worker that no longer searches for streams finds them in a sweep within this time. */
 const sweptWithinMs = 2 * minute;
 const leastBacklog = 10;
-/** A shorter break in the waiting, as between two turns, does not end it. */
+/** A shorter interruption, such as between two turns, does not end a wait. */
 const breakMs = 1_000;
 
 /** A time in which a worker ran no handler, while streams waited for a slot of another worker. */
@@ -22,7 +22,7 @@ export interface Idleness extends Span {
 
 /** The wait of a stream for its next call. */
 interface StreamWait extends Span {
-  /** Where its last call ran. */
+  /** The machine of the stream's last call. */
   readonly machine: Machine;
 }
 
@@ -44,8 +44,8 @@ function waitsOf(outcome: Outcome): StreamWait[] {
 }
 
 /**
- * The times at which a worker could spare a stream. If its streams share connections or batch calls,
- * it keeps one more than it has of those.
+ * The times at which a worker could give a waiting stream away. If its streams share connections or
+ * batch calls, the worker keeps one stream more than it can run.
  */
 function surplusOf({ plan: { setup } }: Outcome, waits: readonly StreamWait[]): Span[] {
   const keepsOneMore = setup.batch !== undefined || slotsOf(setup) < setup.concurrency;
@@ -53,7 +53,10 @@ function surplusOf({ plan: { setup } }: Outcome, waits: readonly StreamWait[]): 
   return [...byWorker.values()].flatMap((own) => coveredBy(own, keepsOneMore ? 2 : 1));
 }
 
-/** A stream may then wait for the database or for a lease, which no worker can shorten. */
+/**
+ * The times at which a stream may wait for the database or for a lease. No worker can shorten those
+ * waits.
+ */
 const excusedIn = (outcome: Outcome): Span[] => [
   ...outagesOf(outcome).map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + leaseMs })),
   ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
@@ -79,11 +82,14 @@ export function idlenessesOf(outcome: Outcome): Idleness[] {
   });
 }
 
-/** Whether the time for the worker to start work ends within its first minute. */
+/** Whether the worker's deadline for starting work falls within the first minute of its life. */
 export const isOfNewWorker = ({ life, fromMs }: Idleness): boolean =>
   fromMs + boundMs <= life.beganAtMs + minute;
 
-/** Whether the worker has received or run a message of a backlog, and is then within its minute. */
+/**
+ * Whether the worker received or ran a message of a backlog in the minute before its deadline for
+ * starting work.
+ */
 function mayHaveSharedBacklog(outcome: Outcome, { life, fromMs }: Idleness): boolean {
   const isRecent = ({ machine, beganAtMs }: Pick<Call, 'machine' | 'beganAtMs'>) =>
     machine === life.machine &&

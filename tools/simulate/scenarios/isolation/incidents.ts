@@ -19,7 +19,7 @@ export interface Incident extends Partial<Setup> {
 export const times = <T>(length: number, make: (n: number) => T): T[] =>
   Array.from({ length }, (_, index) => make(index + 1));
 
-/** Every second one has a stream of its own. */
+/** Every second message has its own stream. */
 const healthy = (fromMs: number, stepMs: number): Item[] =>
   times(8, (n) => ({
     id: `h${n}`,
@@ -215,7 +215,7 @@ function busy({ pick }: Choices, delivery: Setup['delivery']): Incident {
   };
 }
 
-/** A few messages arrive at idle workers, and each attempt at one of them may end in a kill. */
+/** A few messages arrive at idle workers, and each attempt may end in a kill. */
 function interruptions({ pick }: Choices): Incident {
   const place = pick<Partial<Item>>({}, {}, { stream: 'i' }, { orderingKey: 'i' });
   return {

@@ -3,8 +3,8 @@ import { lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
 
 /**
- * It takes several nacks in a row to make a dead letter, which few runs bring about. So this checks
- * each delivery that a pull ends during an outage, unless its worker is closing. Streams and
+ * A dead letter takes several nacks in a row, which few runs produce. This check therefore covers
+ * each delivery that a pull ends during an outage, unless the worker is closing. Streams and
  * ordering keys need the database, and are left to the check of dead letters.
  */
 export function checkKeptDeliveries(outcome: Outcome): Checked {

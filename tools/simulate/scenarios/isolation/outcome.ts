@@ -2,15 +2,15 @@ import type { Machine } from '../../engine/machine.ts';
 import type { Delivery } from '../../fakes/pubsub.ts';
 import type { Plan } from './plan.ts';
 
-// Instants are counted from the beginning of the run.
+// Times count from the start of the run.
 
 /** A call of the handler. */
 export interface Call {
-  /** Of its messages. */
+  /** The ids of the call's messages. */
   readonly ids: readonly string[];
   readonly machine: Machine;
   readonly beganAtMs: number;
-  /** When it returned, threw or timed out. Absent if its worker ended before that. */
+  /** When the call returned, threw or timed out. Absent if its worker ended before that. */
   endedAtMs?: number;
 }
 
@@ -22,16 +22,16 @@ export interface Run {
   result?: 'done' | 'failed' | 'postponed';
 }
 
-/** The life of a worker. */
+/** The lifetime of a worker. */
 export interface Life {
   readonly machine: Machine;
   readonly place: number;
   readonly beganAtMs: number;
   /** When `subscribe` or `receive` resolved. */
   readyAtMs?: number;
-  /** When it called `close`. */
+  /** When the worker called `close`. */
   closingAtMs?: number;
-  /** When it exited or was killed. */
+  /** When the worker exited or was killed. */
   endedAtMs?: number;
 }
 
@@ -42,11 +42,11 @@ export interface Outcome {
   readonly calls: readonly Call[];
   readonly runs: readonly Run[];
   readonly runsById: ReadonlyMap<string, readonly Run[]>;
-  /** By the id of their message. */
+  /** The deliveries, by message id. */
   readonly deliveries: ReadonlyMap<string, readonly Delivery[]>;
   readonly lives: readonly Life[];
   readonly machines: readonly Machine[];
-  /** The ids of the dead letters, of the toolkit and of Pub/Sub's policy. */
+  /** The ids of all dead letters, whether the toolkit or Pub/Sub's policy made them. */
   readonly deadLetters: ReadonlySet<string>;
   readonly diverted: ReadonlySet<string>;
   readonly parked: number;

@@ -5,7 +5,7 @@ import { minute } from '../basic/plan.ts';
 export const subscriptionName = 'exports';
 /** The default limit of Google's client on unacked messages. */
 export const realFlowControl = 1_000;
-/** Most runs have this limit instead, so that a backlog beyond it is cheap. */
+/** Most runs use this smaller limit, so that a backlog beyond the limit is cheap to simulate. */
 export const scaledFlowControl = 160;
 export const defaultCallMs = 1_000;
 export const timeoutMs = 20_000;
@@ -72,9 +72,12 @@ export interface Setup {
   /** With the option `retry`, failed messages are stored. Otherwise Pub/Sub redelivers them. */
   readonly storesRetries: boolean;
   readonly onPoison: 'block' | 'retry' | 'divert';
-  /** Of the subscription's dead-letter policy. */
+  /** The limit of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;
-  /** Without it, the back-off is random, and at most five seconds for the first six deliveries. */
+  /**
+   * Without this setting, the back-off is random, and at most five seconds for the first six
+   * deliveries.
+   */
   readonly doublingBackOff?: DoublingBackOff | undefined;
   readonly batch?: Batch | undefined;
   /** The option that lets handlers run while the database is down. */
@@ -93,7 +96,7 @@ export interface Plan extends TroubledPlan {
   readonly setup: Setup;
   readonly items: readonly Item[];
   readonly outages: readonly DatabaseOutage[];
-  /** When a further worker starts, beside those of `skewsMs`. */
+  /** The start times of additional workers, beyond those in `skewsMs`. */
   readonly joinsAtMs: readonly number[];
 }
 

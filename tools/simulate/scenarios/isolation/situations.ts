@@ -4,7 +4,10 @@ import { idlenessesOf, isOfNewWorker } from './idle-workers.ts';
 import type { Outcome } from './outcome.ts';
 import { realFlowControl, slotsOf } from './plan.ts';
 
-/** What the runs must bring about, so that the promises are not kept for lack of events. */
+/**
+ * The situations that the runs must produce, so that no guarantee holds only because it was never
+ * tested.
+ */
 export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
   'a stream is diverted beside healthy messages': ({ diverted }) => Number(diverted.size > 0),
   'a blocked stream has a backlog beyond the flow control': ({ plan, parked }) =>

@@ -12,7 +12,7 @@ const storingMs = 2_000;
 
 /** A pull decides on a nack up to this long before it sends it. */
 const nackDelayMs = 1_000;
-/** Of the flow control: 750 messages by default. */
+/** The share of the flow-control limit that a worker may keep: 750 messages by default. */
 const keptShare = 0.75;
 
 /** How many messages a worker held at their last delivery attempt during this time. */

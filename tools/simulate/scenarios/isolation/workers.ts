@@ -25,7 +25,7 @@ export interface Worker extends Placed {
 const transitMs = 12;
 
 interface PushServer extends Pick<Receiver, 'receive'> {
-  /** Resolves once every push so far has its answer, as when an HTTP server closes. */
+  /** Resolves once every push so far has been answered, as when an HTTP server closes. */
   drained(): Promise<unknown>;
 }
 

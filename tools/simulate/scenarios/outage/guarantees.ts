@@ -18,7 +18,7 @@ function isErased(outcome: Outcome, { id, stream, atMs, isByOperator }: Item): b
 const isLost = (outcome: Outcome, item: Item) =>
   item.isRejected || item.isDeclined || outcome.purged.has(item.id) || isErased(outcome, item);
 
-/** Without the effects that a fault may have caused to be repeated. */
+/** Removes the duplicate effects that a fault excuses. */
 const distinct = ({ plan }: Outcome, effects: readonly Effect[]): Effect[] =>
   effects.filter((effect, index) => {
     const isRepeated = effects.slice(index + 1).some(({ id }) => id === effect.id);
@@ -109,7 +109,7 @@ function inOrder(outcome: Outcome) {
 const nothingLeft = ({ left }: Outcome) =>
   each(Object.entries(left), ([what, count]) => count > 0 && `${what} left: ${count}`);
 
-/** What holds after every incident. */
+/** The guarantees that hold after every incident. */
 const recovered = (aim: Outcome['plan']['setup']['aim'], outcome: Outcome) =>
   outcome.plan.setup.aim === aim
     ? together(onceEach(outcome), inOrder(outcome), nothingLeft(outcome))
@@ -133,7 +133,8 @@ function pauseHolds(outcome: Outcome) {
         !wasCutOff(run) &&
         `${run.machine.name} began ${run.id} ${run.beganAtMs - paused.doneAtMs} ms into the pause`,
     ),
-    // A queue gives up a task that keeps being rejected.
+    // A wake-up must not be rejected during a pause, because a queue drops a task that keeps
+    // failing.
     each(
       isCalm(outcome.plan) && outcome.plan.disasters.length === 0
         ? outcome.rejectedWakeUpsAtMs
@@ -180,7 +181,10 @@ const onceAfterCommand = (outcome: Outcome) =>
     ([id, { length }]) => length > 1 && `${id} was handled ${length} times after the command`,
   );
 
-/** A message without a stream may have been reopened before, and a waiting run may still start. */
+/**
+ * Checks only streams: a message without a stream may have been reopened before the cancellation,
+ * and a waiting run may still start.
+ */
 function stopsWhenCancelled(outcome: Outcome) {
   if (!commandOf(outcome, 'cancelReplay')) return together();
   const wasHandled = ({ id }: Item | Effect) => commandOf(outcome, 'replay')?.passed.includes(id);
@@ -207,7 +211,8 @@ function staysRemoved(outcome: Outcome) {
     ({ id }) => {
       const later = runs.filter((run) => run.id === id && run.beganAtMs > doneAtMs);
       if (later.some((run) => !wasCutOff(run))) return `${id} ran after it was removed`;
-      // A worker that cannot read the removal may make the dead letter without a run.
+      // A worker that cannot read the removal may create the dead letter without running the
+      // handler.
       const mayHaveMissed = outcome.machines.some((machine) =>
         wasTroubled(machine, doneAtMs - 2 * effectiveMs, Number.POSITIVE_INFINITY),
       );
@@ -220,7 +225,7 @@ function staysRemoved(outcome: Outcome) {
   );
 }
 
-/** By then every stream is blocked, and its later messages are parked. */
+/** By this time, every stream is blocked, and its later messages are parked. */
 const blockedAfterMs = 7 * minute;
 
 function restsWhileBlocked({ plan, runs, streamWritesAtMs }: Outcome) {

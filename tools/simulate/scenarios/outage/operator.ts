@@ -13,7 +13,7 @@ import type { World } from './run.ts';
 import { type Give, giveCommand } from './terminal.ts';
 import { publish } from './workers.ts';
 
-/** About how many calls the longer commands make. */
+/** The approximate number of calls that the longer commands make. */
 const callsOf: Partial<Record<Act['kind'], number>> = {
   unblock: 20,
   erase: 60,
@@ -42,7 +42,10 @@ const cursorIn = ({ documents }: World, stream: string) =>
 export const blockedIn = ({ all }: World): number =>
   all<Cursor>('ptk-cursors').filter(({ blocked }) => blocked).length;
 
-/** Gives a command as long as streams are blocked. One that has unblocked them is not repeated. */
+/**
+ * Repeats a command for as long as streams are blocked. A command that has unblocked them is not
+ * repeated.
+ */
 async function whileBlocked(world: World, command: Command, give: Give): Promise<never> {
   for (; ; await world.time.pause(20_000))
     if (blockedIn(world) > 0) await tryOnce(world, command, give);

@@ -2,7 +2,7 @@ import type { Machine } from '../../engine/machine.ts';
 import type { Published } from '../../fakes/pubsub.ts';
 import type { Act, Item, Plan } from './plan.ts';
 
-/** A call of the handler. Instants are counted from the beginning of the run. */
+/** A call of the handler. Times count from the start of the run. */
 export type Run = {
   readonly id: string;
   readonly subscriber: { readonly name: string; readonly transaction: boolean };
@@ -14,22 +14,22 @@ export type Run = {
 
 export type Effect = Run & { readonly atMs: number };
 
-/** A command, from its first try until the operator knew that it had succeeded. */
+/** A command, from its first attempt until the operator knew that it had succeeded. */
 export type Command = {
   readonly kind: Act['kind'];
   readonly beganAtMs: number;
-  /** The ids of the messages that their cursors had passed by then. */
+  /** The ids of the messages that the cursors had passed at the time of the command. */
   readonly passed: readonly string[];
   doneAtMs: number;
   tries: number;
-  /** Includes the kills. */
+  /** The failed attempts, including those that were killed. */
   failures: number;
   kills: number;
 };
 
-/** What became of the second consumer. Documents are given by their paths. */
+/** The results of removing the second consumer. Documents are identified by their paths. */
 type Removal = {
-  /** The commands that were given while it was in use. */
+  /** The removal commands that were given while the consumer was in use. */
   readonly inUse: {
     readonly isRefused: boolean;
     readonly deleted: number;
@@ -44,7 +44,7 @@ type Removal = {
 };
 
 export type Seen = {
-  /** By id, when the publisher was told the result. */
+  /** When each publish was confirmed to the publisher, by message id. */
   readonly accepted: Map<string, number>;
   readonly runs: Run[];
   readonly effects: Effect[];
@@ -78,7 +78,7 @@ export const nothingSeen = (): Seen => ({
 
 export type Outcome = Seen & {
   readonly plan: Plan;
-  /** The topic's messages in its order, with copies. */
+  /** The topic's messages in publish order, including duplicates. */
   readonly published: readonly { readonly id: string; readonly atMs: number }[];
   /** What handlers have sent: the id of their message, and the number of their run. */
   readonly sent: readonly string[];
@@ -95,5 +95,5 @@ export const commandOf = ({ commands }: Seen, kind: Act['kind']): Command | unde
 export const effectsOf = ({ effects }: Seen, { id }: Item): Effect[] =>
   effects.filter((one) => one.id === id);
 
-/** Empty for a tombstone. */
+/** The id in a message's body, which is empty for a tombstone. */
 export const idOf = ({ outgoing }: Published): string => Buffer.from(outgoing.data).toString();

@@ -10,7 +10,7 @@ import { minute } from '../basic/plan.ts';
 
 export const subscriptionName = 'crm';
 
-/** A message. Its body is its id, and so is its key by default. */
+/** A message. Its id is also its body, and by default its key. */
 export type Item = {
   readonly id: string;
   readonly atMs: number;
@@ -18,15 +18,17 @@ export type Item = {
   readonly stream?: string;
   readonly delayMs?: number;
   readonly orderingKey?: string;
-  /** Pub/Sub delivers it this much later than others. */
+  /** Pub/Sub delivers the message this much later than others. */
   readonly lateMs?: number;
-  /** The same once a replay has begun. */
+  /** The extra delivery delay once a replay has begun. */
   readonly replayLateMs?: number;
-  /** Its topic rejects it for good. */
+  /** The topic rejects the message permanently. */
   readonly isRejected?: true;
-  /** Its handler makes it a dead letter, until an operator has discarded that. */
+  /**
+   * The handler makes the message a dead letter, until an operator has discarded that dead letter.
+   */
   readonly isDeclined?: true;
-  /** The operator publishes it, with the act `publish`. */
+  /** The operator publishes the message, in the act `publish`. */
   readonly isByOperator?: true;
 };
 
@@ -38,7 +40,7 @@ export type RemovalAct =
   | { readonly kind: 'retire'; readonly isPaused: boolean; readonly isKilled: boolean }
   | { readonly kind: 'remove'; readonly force: boolean };
 
-/** A step of the operator. It begins at `atMs`, or when the one before it is done. */
+/** A step of the operator. The step begins at `atMs`, or when the previous step is done. */
 export type Act = { readonly atMs: number } & (
   | { readonly kind: 'pause' | 'resume' }
   | { readonly kind: 'purge' | 'skipLost' }
@@ -46,7 +48,7 @@ export type Act = { readonly atMs: number } & (
   | { readonly kind: 'cancelReplay' | 'seek' | 'discard' | 'publish' }
   | { readonly kind: 'erase'; readonly target: EraseTarget }
   | RemovalAct
-  /** From now on, whenever a stream is blocked. */
+  /** From this time on, the operator unblocks every stream that becomes blocked. */
   | { readonly kind: 'unblock'; readonly by: 'resume' | 'resumeAll' | 'skipAll' }
 );
 
@@ -57,7 +59,7 @@ export type Setup = {
   readonly concurrency: number | undefined;
   readonly onPoison: 'block' | 'retry';
   readonly maxAttempts: number;
-  /** Of the subscription's dead-letter policy. */
+  /** The limit of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
@@ -70,7 +72,10 @@ export type Setup = {
   readonly downUntilMs: number;
   /** The chance that a command's process is killed. The operator then repeats the command. */
   readonly killedCommands: number;
-  /** An idle receiver then fails to read the replay, and reaches the database during the same push. */
+  /**
+   * The length of an outage after the seek. An idle receiver then fails to read the replay, but
+   * reaches the database later during the same push.
+   */
   readonly outageAfterSeekMs: number;
   readonly acts: readonly Act[];
 };
@@ -158,7 +163,7 @@ function replay({ below, pick, isBelow }: Choices): Incident {
     { id: 'i2', atMs, stream: 'x', lateMs: 20 * minute },
     { id: 'i3', atMs: atMs + 5_000, stream: 'x' },
   ];
-  // Its replay takes longer than workers wait for a first message.
+  // Replaying these messages takes longer than workers wait for a first message.
   const trickle = [1, 2, 3].map((n) => ({
     id: `f${n}`,
     atMs: 2 * minute,
@@ -201,7 +206,7 @@ function erasure({ below, pick }: Choices): Incident {
   };
 }
 
-/** By then every fault and its effects are over. */
+/** By this time, every fault and its effects are over. */
 export const healthyAtMs = 15 * minute;
 
 /** One stream has a backlog during the faults, and another while healthy messages arrive. */
@@ -247,7 +252,10 @@ function removal({ below, isBelow }: Choices): Incident {
   };
 }
 
-/** A long stream whose first message arrives just before a command, which then meets a long run. */
+/**
+ * A long stream whose first message arrives just before a command, so that the command occurs while
+ * the stream is running.
+ */
 const backlogBefore = ({ atMs }: Pick<Act, 'atMs'>): Item[] =>
   Array.from({ length: 24 }, (_, index) => ({
     id: `d${index + 1}`,

@@ -13,7 +13,7 @@ import type { Give } from './terminal.ts';
 
 // A second consumer of the topic, which is retired, removed, and later used again.
 
-/** The name of the other consumer begins with it. */
+/** This name is a prefix of the other consumer's name. */
 const consumer = subscriptionName.slice(0, -1);
 const path = subscriptionPath('legacy');
 
@@ -31,18 +31,22 @@ function documentsOf({ documents }: World, name: string, only?: readonly string[
     );
 }
 
-/** No worker deletes from these. */
+/** No worker deletes from these collections. */
 const lasting = ['ptk-cursors', 'ptk-dead-letters', 'ptk-services', 'ptk-consumers'];
 
-/** @returns lists the lasting documents of a consumer that have been deleted since */
+/**
+ * @returns a function that lists the consumer's permanent documents that were deleted since this
+ *   call
+ */
 function watchLosses(world: World, name: string): () => string[] {
   const before = documentsOf(world, name, lasting);
   return () => before.filter((one) => !documentsOf(world, name, lasting).includes(one));
 }
 
 /**
- * Creates the subscription and its worker. The first one's handler keeps failing on some messages, so
- * that there are dead letters, stored retries, blocked streams and parked messages to remove.
+ * Creates the subscription and its worker. The first consumer's handler keeps failing on some
+ * messages, so that there are dead letters, stored retries, blocked streams and parked messages to
+ * remove.
  */
 export function startConsumer(world: World, isLater: boolean) {
   const { broker, seen, plan } = world;
@@ -118,7 +122,7 @@ export async function performRemoval(
       if (!act.isKilled) await Promise.race([retired.toolkit.close(), time.pause(minute)]);
       retired.machine.kill();
       broker.unsubscribe(path);
-      // Its last writes may still be on their way.
+      // The worker's last writes may still be in flight.
       await time.pause(2 * minute);
       break;
     case 'remove': {

@@ -25,7 +25,7 @@ export type Worker = Placed & {
   request(body: string, headers?: object): Promise<number>;
 };
 
-/** A service with one subscription, as the scenarios `outage` and `recovery` have it. */
+/** A service with one subscription, for the scenarios `outage` and `recovery`. */
 export interface Service extends Stage {
   readonly plan: {
     readonly setup: { readonly delivery: 'pull' | 'push' };

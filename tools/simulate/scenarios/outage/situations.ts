@@ -7,7 +7,10 @@ const removedFrom = (collection: string) => (outcome: Outcome) =>
   outcome.removal.done.flatMap(({ found }) => found).filter((path) => path.startsWith(collection))
     .length;
 
-/** What the runs must bring about, so that the promises are not kept for lack of events. */
+/**
+ * The situations that the runs must produce, so that no guarantee holds only because it was never
+ * tested.
+ */
 export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
   'blocked streams recover without a command': ({ plan, blockedAtMs }) =>
     Number(

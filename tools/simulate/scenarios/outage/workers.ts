@@ -11,7 +11,7 @@ import { type Item, subscriptionName } from './plan.ts';
 import type { World } from './run.ts';
 import { openIn, type Program } from './service.ts';
 
-/** Rejects the requests that contain a message which the topic does not accept. */
+/** Rejects each request that contains a message which the topic does not accept. */
 const publisherOf = ({ broker, items }: World, { library }: Machine): Publisher => ({
   async publish(topic, messages) {
     if (messages.some(({ data }) => items.get(Buffer.from(data).toString())?.isRejected))
@@ -33,7 +33,10 @@ export const pubsubOf = (world: World, machine: Machine) => ({
   publisher: publisherOf(world, machine),
 });
 
-/** It takes time, fails while its downstream service is down, and its process may be stopped. */
+/**
+ * The user's handler. It takes time, fails while its downstream service is down, and its process
+ * may be stopped.
+ */
 function handlerOf(world: World, { machine, firestore }: Host, place: number): Program['handle'] {
   const { plan, seen, sinceMs, isTroubled, tell } = world;
   const dice = world.diceOf(`handler in ${machine.name}`);

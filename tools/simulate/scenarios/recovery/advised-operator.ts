@@ -6,7 +6,10 @@ import { commandsOf, type ShownLetter } from './outcome.ts';
 import type { World } from './run.ts';
 import { type Finding, look } from './views.ts';
 
-/** The command that a finding names, unless its dead letters decide or the advice is to wait. */
+/**
+ * The command that a finding recommends, unless the next step depends on its dead letters or the
+ * advice is to wait.
+ */
 function orderFor(finding: Finding, { pick }: Choices): Order | undefined {
   if (finding.kind === 'paused') return { kind: 'unpause' };
   if (finding.kind === 'lettersOnTopic') return { kind: 'import' };

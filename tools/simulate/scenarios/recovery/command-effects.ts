@@ -13,7 +13,7 @@ import {
 } from './outcome.ts';
 import type { CommandKind } from './plan.ts';
 
-/** @returns the effect that a successful command has not had, if any */
+/** @returns a description of the effect that a successful command failed to have, if any */
 type Check = (outcome: Outcome, command: Command) => string | false | undefined;
 type MessageCheck = (outcome: Outcome, command: Command, id: string) => string | false;
 
@@ -32,7 +32,7 @@ const all =
   (outcome, command) =>
     checks.map((check) => check(outcome, command)).find(Boolean);
 
-/** The directives that held at some instant of a command. */
+/** The directives that were in force at some time during a command. */
 function standingsDuring({ standings }: Outcome, { beganAtMs, endedAtMs }: Command): Standing[] {
   const initial = { atMs: 0, isPaused: false, isReplaying: false };
   const before = standings.findLast(({ atMs }) => atMs < beganAtMs) ?? initial;
@@ -60,7 +60,7 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
 const attemptsSince = ({ attempts }: Outcome, id: string, fromMs: number) =>
   about(attempts, id).filter(({ beganAtMs }) => beganAtMs >= fromMs);
 
-/** A message, and those with which it conflicts. */
+/** A message, and the conflicting messages with the same key. */
 function sharingKey({ plan: { items } }: Outcome, id: string): string[] {
   const { key } = items.find((item) => item.id === id) ?? {};
   return items.flatMap((item) => (item.key === key ? item.id : []));
@@ -72,7 +72,7 @@ const mayBeReplaced = (outcome: Outcome, id: string): boolean =>
     (other) => other !== id && acceptedConflicts(outcome, other).length > 0,
   );
 
-/** Whether another command has reached a message, and may have come later. */
+/** Whether another command has affected a message, and may have done so after this command. */
 const isOverruled = (
   outcome: Outcome,
   { beganAtMs }: Command,

@@ -30,7 +30,7 @@ export type Order =
   | { readonly kind: 'replayStream'; readonly stream: string; readonly fromSeq: number }
   | { readonly kind: 'erase'; readonly target: EraseTarget };
 
-/** About how many calls the longer commands make. */
+/** The approximate number of calls that the longer commands make. */
 const callsOf: Partial<Record<Order['kind'], number>> = { erase: 60, redrive: 30, discard: 20 };
 
 const path = subscriptionPath(name);

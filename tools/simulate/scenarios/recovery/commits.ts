@@ -13,7 +13,10 @@ import {
 } from './outcome.ts';
 import type { Item } from './plan.ts';
 
-/** Something that lets a message commit once more. It takes effect at some instant of this span. */
+/**
+ * An event that allows a message to commit once more. It takes effect at some time within this
+ * span.
+ */
 interface Permit {
   readonly fromMs: number;
   readonly untilMs: number;
@@ -49,7 +52,10 @@ const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
 export const isByEarlierVersion = ({ machine }: Commit): boolean =>
   machine.library !== currentLibrary;
 
-/** Two commits of a message need a replay between their beginnings, and each replay serves once. */
+/**
+ * A second commit of a message needs a replay between the starts of the two runs, and each replay
+ * allows only one further commit.
+ */
 export const commitsOncePerReplay = (outcome: Outcome): Checked =>
   each(outcome.plan.items, (item) => {
     const commits = about(outcome.effects, item.id).toSorted((a, b) => a.beganAtMs - b.beganAtMs);

@@ -6,7 +6,8 @@ import { subscriptionName } from '../outage/plan.ts';
 import { idIn, type LetterChange } from './outcome.ts';
 import type { World } from './run.ts';
 
-// A command that fails or is killed may still take effect, so the checks need the database's side.
+// Records the history of the database for the checks, because a command that fails or is killed may
+// still take effect.
 
 export const cursorOf = ({ documents }: World, stream: string) =>
   documents.get('ptk-cursors', cursorKeyOf(subscriptionName, stream))?.fields as Cursor | undefined;

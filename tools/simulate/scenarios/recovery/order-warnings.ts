@@ -24,7 +24,10 @@ function isOvertaken(outcome: Outcome, item: Item, byMs: number): boolean {
   );
 }
 
-/** An advised retry has made a message commit after a newer message only if the advice said so. */
+/**
+ * Checks that an advised retry committed a message after a newer message only if the advice warned
+ * of that.
+ */
 const retriesWereAnnounced = (outcome: Outcome): Checked =>
   each(
     commandsOf(outcome, 'retry').filter(({ advice }) => advice?.letter),

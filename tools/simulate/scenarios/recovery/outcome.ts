@@ -6,9 +6,9 @@ import type { Machine } from '../../engine/machine.ts';
 import type { CommandEnd } from '../outage/terminal.ts';
 import type { CommandKind, Item, Plan } from './plan.ts';
 
-// Instants are counted from the beginning of the run. `id` is always that of an `Item`.
+// Times count from the start of the run. `id` is always the id of an `Item`.
 
-/** A message was given to the schema, or to the handler. */
+/** One call of the schema or the handler with a message. */
 export interface Run {
   readonly id: string;
   readonly machine: Machine;
@@ -38,7 +38,10 @@ export interface Replay {
   readonly of: { readonly fromMs: number } | { readonly stream: string; readonly fromSeq: number };
 }
 
-/** A stored dead letter has entered a state. `held`: a command is about to publish its message. */
+/**
+ * A state change of a stored dead letter. `held` means that a command is about to publish the
+ * message.
+ */
 export interface LetterChange {
   readonly letterId: string;
   readonly id: string;
@@ -50,11 +53,11 @@ export interface LetterChange {
 }
 
 export interface Advice {
-  /** The dead letter for which it was given. */
+  /** The dead letter that the advice was about. */
   readonly letter: ShownLetter | undefined;
 }
 
-/** One try of a command. */
+/** One attempt of a command. */
 export interface Command {
   readonly name: string;
   readonly kind: CommandKind;
@@ -63,11 +66,11 @@ export interface Command {
   readonly beganAtMs: number;
   endedAtMs: number;
   end?: CommandEnd;
-  /** The messages that it was meant to reach, or has reached before it was killed. */
+  /** The messages that the command was meant to affect, or did affect before it was killed. */
   readonly targets: Set<string>;
-  /** The messages for which it has reported success. */
+  /** The messages for which the command has reported success. */
   readonly confirmed: Set<string>;
-  /** It has reported success as a whole. */
+  /** Whether the command as a whole has reported success. */
   isConfirmed: boolean;
 }
 
@@ -75,7 +78,7 @@ export interface ShownLetter extends Pick<LetterChange, 'letterId' | 'id' | 'rea
   readonly outOfOrder: OutOfOrder | undefined;
 }
 
-/** What the tools showed at one instant. */
+/** What the diagnostic tools showed at one moment. */
 export interface Look {
   readonly atMs: number;
   readonly messages: readonly { readonly key: string; readonly diagnosis: Diagnosis }[];
@@ -84,7 +87,7 @@ export interface Look {
   readonly letters: readonly ShownLetter[];
 }
 
-/** What the directives of the subscription said from an instant on. */
+/** The directives of the subscription, from a given time on. */
 export interface Standing {
   readonly atMs: number;
   readonly isPaused: boolean;
@@ -92,7 +95,7 @@ export interface Standing {
 }
 
 export interface Seen {
-  /** By id, when the publisher was told the result. */
+  /** When each publish was confirmed to the publisher, by message id. */
   readonly accepted: Map<string, number>;
   readonly machines: Machine[];
   /** The calls of the schema, with which each attempt begins. */
@@ -132,7 +135,7 @@ export interface Outcome extends Seen {
   readonly story: readonly string[];
 }
 
-/** Empty for a tombstone. */
+/** The id in a message's body, which is empty for a tombstone. */
 export const idIn = (body: Uint8Array): string => Buffer.from(body).toString().replaceAll('"', '');
 
 export const about = <T extends { readonly id: string }>(all: readonly T[], id: string): T[] =>
@@ -165,6 +168,6 @@ export const mayBeRemoved = (seen: Seen, id: string, byMs = Number.POSITIVE_INFI
     ({ targets, beganAtMs }) => targets.has(id) && beganAtMs <= byMs,
   );
 
-/** Whether a message is handled, or an operator has given it up. */
+/** Whether a message is handled, or an operator has given up on it. */
 export const isFinished = (seen: Seen, { id }: Item): boolean =>
   about(seen.effects, id).length > 0 || mayBeRemoved(seen, id);

@@ -1,7 +1,9 @@
 import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../../engine/fault-plan.ts';
 import { minute } from '../basic/plan.ts';
 
-/** What the workers run. `partial` repairs some faults of `bad`, and brings new ones. */
+/**
+ * The version that the workers run. `partial` repairs some faults of `bad`, and adds new faults.
+ */
 export type Version = 'first' | 'bad' | 'partial' | 'fixed';
 
 /** How some versions fail on a message. `declines`: the handler returns a dead letter. */
@@ -14,7 +16,7 @@ export interface Flaw {
 export interface Item {
   readonly id: string;
   readonly atMs: number;
-  /** Its id, or that of an earlier message with which it conflicts. */
+  /** The message's id, or the id of an earlier message with which it conflicts. */
   readonly key: string;
   readonly stream?: string;
   readonly orderingKey?: string;
@@ -38,19 +40,21 @@ export const commandKinds = [
 ] as const;
 export type CommandKind = (typeof commandKinds)[number];
 
-/** A command begins at `atMs`, whatever else is under way. It chooses its target then. */
+/**
+ * A planned command. It begins at `atMs`, even if others are running, and chooses its target then.
+ */
 export interface Act {
   readonly name: string;
   readonly kind: CommandKind;
   readonly atMs: number;
-  /** The stream on which it acts, if that is not left to chance. */
+  /** The target stream. Without it, the stream is chosen at random. */
   readonly stream?: string;
 }
 
 export interface Deployment {
   readonly version: Version;
   readonly atMs: number;
-  /** For so long no worker runs, and every push is rejected. */
+  /** For this long, no worker runs, and every push is rejected. */
   readonly downMs: number;
 }
 
@@ -61,7 +65,7 @@ export interface Setup {
   readonly attempts: number;
   /** The back-off of the `retry` option. Without that option, Pub/Sub redelivers. */
   readonly backOffMs: number | undefined;
-  /** Of the subscription's dead-letter policy. */
+  /** The limit of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;
   readonly leaseMs: number;
   /** The chance that a command's process is killed. */
@@ -100,7 +104,8 @@ function itemsOf({ some, pick, below, isBelow }: Choices): Item[] {
         { stream: 's' },
         { stream: 't' },
       );
-      // A stream's publisher rejects a reused key itself.
+      // Only messages without a stream reuse keys, because a stream's publisher rejects a reused
+      // key.
       const others = order.stream ? [] : items.filter(({ stream }) => !stream);
       const { key = id } = (isBelow(0.15) && others[below(others.length)]) || {};
       const flaw = isBelow(burst === 1 ? 0.6 : 0.3) && { flaw: flawOf() };
@@ -137,7 +142,7 @@ function actsOf(
     .map((act, index) => ({ ...act, name: `${act.kind}-${index + 1}` }));
 }
 
-/** Commands for one stream or message, which chance rarely brings together. */
+/** A series of commands for one stream or message, which random choice would rarely produce. */
 function sequenceOf({ pick, below }: Choices, items: readonly Item[]): Act[] {
   const flawed = items.filter(({ flaw }) => flaw?.versions.includes('bad'));
   const { stream = 's' } = flawed.find((item) => item.stream) ?? {};
@@ -176,7 +181,7 @@ export function planOf(seed: number): Plan {
   ];
   const items = itemsOf(choicesOf(seed, 'items'));
   const sequence = seed % 4 === 0 ? sequenceOf(choicesOf(seed, 'sequence'), items) : [];
-  // Earlier commands would leave a sequence nothing to do.
+  // Earlier random commands would leave no work for the series of commands.
   const random = actsOf(choicesOf(seed, 'acts'), { deployments }).filter(({ atMs }) =>
     sequence.every((act) => act.atMs < atMs),
   );

@@ -54,7 +54,7 @@ function orderOf(world: World, { kind, stream: given }: Act, { pick, below }: Ch
   }
 }
 
-/** The operator repeats only some of the commands that fail or are killed. */
+/** The operator repeats only some of the failed or killed commands. */
 async function perform(world: World, act: Act): Promise<void> {
   const { plan, time, broker, sinceMs } = world;
   const choices = choicesOf(plan.seed, act.name);

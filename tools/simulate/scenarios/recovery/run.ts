@@ -52,7 +52,7 @@ const longestMinutes = 60;
 /** Long enough for a lease to expire and a late call to arrive. */
 const quietMinutes = 2;
 
-/** As Pub/Sub's dead-letter policy does. */
+/** Forwards a message as Pub/Sub's dead-letter policy does. */
 function forward(
   { letters, seen, sinceMs }: World,
   published: Published,
@@ -128,7 +128,7 @@ const leftIn = ({ plan, seen, broker, all }: World) => ({
   'stored retries': all('ptk-retries').length,
 });
 
-/** Grows with everything that may change a view. */
+/** A counter that grows with every event that may change a view. */
 const eventsIn = ({ attempts, effects, letters, commands }: Seen): number =>
   attempts.length + effects.length + letters.length + commands.length;
 

@@ -24,7 +24,7 @@ const items =
   (outcome) =>
     outcome.plan.items.filter((item) => holds(outcome, item)).length;
 
-/** When the replays began that have covered a message after it had become a dead letter. */
+/** The start times of the replays that covered a message after it had become a dead letter. */
 const replaysOfLetter = (outcome: Outcome, item: Item): number[] =>
   outcome.replays
     .filter((replay) => covers(outcome, replay, item))
@@ -39,7 +39,10 @@ const isLetterReplayed = (outcome: Outcome, item: Item): boolean =>
 const letters = (reason: string): Count =>
   items((outcome, item) => deathsOf(outcome, item).some((death) => death.reason === reason));
 
-/** What the runs must bring about, so that the promises are not kept for lack of events. */
+/**
+ * The situations that the runs must produce, so that no guarantee holds only because it was never
+ * tested.
+ */
 export const situations: Readonly<Record<string, Count>> = {
   ...Object.fromEntries(
     commandKinds.flatMap((kind): [string, Count][] => [

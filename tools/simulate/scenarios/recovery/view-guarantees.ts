@@ -79,7 +79,7 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
   });
 }
 
-/** @returns why a message may not be called done, if so */
+/** @returns the reason why a message must not be reported as done, if there is one */
 function whyUnfinished(outcome: Outcome, look: Look, item: Item): 'dead' | 'waiting' | undefined {
   const { id } = item;
   if (mayBeRemoved(outcome, id, look.atMs)) return undefined;
@@ -93,7 +93,7 @@ function whyUnfinished(outcome: Outcome, look: Look, item: Item): 'dead' | 'wait
 const callsNoUnfinishedMessageDone = (outcome: Outcome, look: Look): Checked =>
   each(look.messages, ({ key, diagnosis: { cause } }) => {
     if (cause !== 'done' && cause !== 'cancelled') return false;
-    // A view is of a key, which a conflict shares with another message.
+    // A view shows a key, which two conflicting messages share.
     const whys = outcome.plan.items
       .filter((item) => item.key === key)
       .map((item) => whyUnfinished(outcome, look, item));
@@ -115,7 +115,7 @@ const callsNoUnfinishedStreamDone = (outcome: Outcome, look: Look): Checked =>
     return false;
   });
 
-/** Each run reports the first of its equal faults. */
+/** Each run reports a repeated violation only once. */
 export function viewsAreTrue(outcome: Outcome): Checked {
   const { tests, broken } = together(
     ...outcome.looks.flatMap((look) => [

@@ -9,7 +9,10 @@ import { connectTo } from '../outage/service.ts';
 import { idIn, type Look } from './outcome.ts';
 import type { World } from './run.ts';
 
-/** An operator whose reads take no time and never fail, so a view and the truth are of one instant. */
+/**
+ * An operator whose reads are instant and never fail, so that a view and the true state are from
+ * the same moment.
+ */
 export function observerOf(world: World): Operator {
   const { system, ...plain } = world.startMachine('observer', 0, false);
   const machine: Machine = {

@@ -74,7 +74,7 @@ export function startApp(world: World, place: number): App {
   const subscriptions: { pause(): void; resume(): void }[] = [];
   for (const subscriber of subscribers) {
     const handle = handlerOf(world, host, place, subscriber);
-    // One handler serves every overload, so no single one fits these options.
+    // The same handler serves every overload, so no single overload fits these options.
     const options = {
       ...optionsOf(plan.setup, subscriber, machine),
       pull: { maxExtensionMs },

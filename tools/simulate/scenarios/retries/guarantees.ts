@@ -13,7 +13,10 @@ import {
 } from './outcome.ts';
 import { faultOfLetter, waitingPromises } from './waiting-guarantees.ts';
 
-/** Every two messages of an ordering key, in the order of their first copies in the topic. */
+/**
+ * Every pair of messages with the same ordering key, in the order of their first copies in the
+ * topic.
+ */
 export function keyPairsIn(outcome: Outcome): (readonly [Delivery, Delivery])[] {
   const ordered = deliveriesIn(outcome)
     .filter(({ subscriber, item }) => subscriber.isOrdered && item.orderingKey !== undefined)
@@ -79,7 +82,7 @@ export const orderPromises: readonly SimulatedPromise<Outcome>[] = [
         if (!first) return false;
         if (first.beganAtMs < finishedAtMs(outcome, earlier))
           return `${nameOf(later)} began before ${earlier.id} was finished`;
-        // A dead letter has left the order, and a copy of it may run again.
+        // A dead letter is exempt from ordering, and a copy of its message may run again.
         const effects = letterOf(outcome, earlier) ? [] : outcome.effects.filter(isOf(earlier));
         return (
           effects.some(({ atMs }) => atMs > first.beganAtMs) &&
@@ -189,7 +192,8 @@ const controlPromises: readonly SimulatedPromise<Outcome>[] = [
         ].flatMap(pairsOf),
         ([before, run]) => {
           const afterMs = run.beganAtMs - before.beganAtMs;
-          // The rate makes up for a few milliseconds by which a timer was late.
+          // The rate limiter may start a call a few milliseconds early, to make up for a late
+          // timer.
           return (
             afterMs + 5 < 1_000 / (run.subscriber.perSecond ?? 1) &&
             `${nameOf(run)} began ${afterMs} ms after ${before.id}`

@@ -36,7 +36,7 @@ const hadOnlyCrashes = ({ machines, crashes }: Outcome, untilMs: number): boolea
     );
   });
 
-/** A handler starts within this time of the call that records its start. */
+/** A handler starts within this time of the store call that records its start. */
 const startsMs = 40;
 
 const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
@@ -64,14 +64,15 @@ function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
   return other !== undefined && `the suspects ${nameOf(other)} and ${nameOf(run)} ran together`;
 }
 
-/** Why a message must not have used up its attempts. */
+/** The reason why a message should not have used up its attempts, if there is one. */
 function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
   const { runs, crashes, closing } = outcome;
   const letter = letterOf(outcome, delivery);
   if (letter?.reason !== 'attempts') return false;
   const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
   if (last?.end === 'failed' || last?.end === 'interrupted') return false;
-  // Its own handler ignored the signal until its process had closed, and nothing crashed there.
+  // Excused if the message's handler ignored the signal until its process had closed, and nothing
+  // crashed in that process.
   const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === last?.machine;
   if (last && !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere))
     return false;
@@ -91,7 +92,7 @@ function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
 }
 
 /**
- * What must hold of handlers that hang or crash. A timeout is a failure, so the checks of attempts
+ * The guarantees for handlers that hang or crash. A timeout is a failure, so the checks of attempts
  * and back-offs cover it too.
  */
 export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [

@@ -14,8 +14,8 @@ function withBadWrites(item: Item): Item {
 }
 
 /**
- * One process gets three messages at once. One crashes it, perhaps on its last attempt, while the
- * others share its batch or wait for the next.
+ * One process gets three messages at once. One message crashes the process, perhaps on its last
+ * attempt, while the others share its batch or wait for the next batch.
  */
 function withCrashInBacklog<Given extends Plan>(plan: Given): Given {
   const { pick } = choicesOf(plan.seed, 'backlog');

@@ -29,8 +29,8 @@ type End = {
 };
 
 /**
- * A message stops crashing processes after so many, so that a run ends even if the message is never
- * given up.
+ * A message stops crashing processes after this many crashes, so that a run ends even if the
+ * message is never given up.
  */
 export const mostCrashes = 16;
 
@@ -86,7 +86,10 @@ export function handlerOf(
   const isOverdue = ([run]: readonly Run[]) =>
     run !== undefined && timeoutMs !== undefined && sinceMs() >= run.beganAtMs + timeoutMs;
 
-  /** Ends a call at its timeout, even if the toolkit misses it. @returns stops the timer */
+  /**
+   * Ends a call at its timeout, even if the toolkit misses the timeout.
+   * @returns a function that stops the timer
+   */
   const watchTimeout = (call: readonly Run[], { signal }: Given) => {
     if (timeoutMs === undefined) return undefined;
     const check = () =>
@@ -116,8 +119,8 @@ export function handlerOf(
   };
 
   /**
-   * If the late result were accepted, a transaction would commit its effect, and any other message
-   * would be lost.
+   * Hangs past the timeout, and may then return. If the toolkit accepted that late result, a
+   * transaction would commit its effect, and a message without a transaction would be lost.
    */
   const hang = async (
     call: readonly Run[],

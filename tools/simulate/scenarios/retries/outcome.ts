@@ -6,7 +6,7 @@ import type { Item, Plan, Subscriber } from './plan.ts';
 /** A message in one subscription. */
 export type Delivery = { readonly subscriber: Subscriber; readonly id: string };
 
-/** One message in a call of a handler. Instants are counted from the beginning of the run. */
+/** One message in a call of a handler. Times count from the start of the run. */
 export type Run = Delivery & {
   /** The short name of the subscription that the message names. */
   readonly source: string;
@@ -17,11 +17,11 @@ export type Run = Delivery & {
   readonly machine: Machine;
   readonly beganAtMs: number;
   /**
-   * When its transaction began, if it has one. The handler may be called much later, for example
-   * under a rate.
+   * When the run's transaction began, if there is one. The handler may be called much later, for
+   * example under a rate limit.
    */
   readonly transactionAtMs: number | undefined;
-  /** All runs of its call, in the order of the batch. */
+  /** All runs of the same handler call, in batch order. */
   readonly call: readonly Run[];
   /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
   end?: 'returned' | 'failed' | 'split' | 'waits' | 'deadLetter' | 'interrupted' | 'crashed';
@@ -51,14 +51,14 @@ export const parkingFaults = ['kill', 'freeze', 'lost response'] as const;
 export type Parking = {
   readonly id: string;
   readonly reason: ParkReason;
-  /** What was injected directly after the write. */
+  /** The fault that was injected directly after the write. */
   readonly fault: (typeof parkingFaults)[number] | undefined;
   readonly machine: Machine;
   readonly atMs: number;
 };
 
 export type Seen = {
-  /** By id, the messages whose publisher was told that they are published. */
+  /** The messages whose publish was confirmed to the publisher, by id. */
   readonly accepted: Map<string, Item>;
   readonly runs: Run[];
   /** In the order in which they happened. */
@@ -90,12 +90,12 @@ export const nothingSeen = (): Seen => ({
 
 export type Outcome = Seen & {
   readonly plan: Plan;
-  /** The ids of the messages in the topic, in its order and with copies. */
+  /** The ids of the topic's messages in publish order, including duplicates. */
   readonly published: readonly string[];
   /** By id, when the first copy of each message reached the topic. */
   readonly publishedAtMs: ReadonlyMap<string, number>;
   readonly letters: readonly Letter[];
-  /** How much later than a timer the request may come in which the retry of a run begins. */
+  /** How much later than a timer the request that starts a run's retry may arrive. */
   readonly wakeDelayMs?: (run: Run) => number;
   readonly left: Readonly<Record<string, number>>;
   readonly misfortunes: readonly string[];
@@ -132,7 +132,7 @@ export const wasTroubled = (
     (atMs) => atMs - startMs >= fromMs && atMs - startMs <= untilMs,
   );
 
-/** When the latest fault, restart or pause ended that had begun by this time. */
+/** The end of the latest fault, restart or pause that had begun by this time. */
 export function lastFaultEndMs({ plan, machines, paused }: Outcome, byMs: number): number {
   const spans = [
     ...plan.disasters.map(({ atMs, forMs }) => [atMs, atMs + forMs]),

@@ -5,8 +5,8 @@ export const hour = 60 * minute;
 export const day = 24 * hour;
 
 /**
- * What a handler does with a message before it succeeds. A `deadLetter`, and a step that `repeats`,
- * are never over.
+ * What a handler does with a message before it succeeds. A `deadLetter` step, or a step that
+ * `repeats`, never leads to success.
  */
 export type Step =
   | { readonly kind: 'wait'; readonly ms: number; readonly by: 'delayMs' | 'at' }
@@ -29,9 +29,9 @@ export type Item = {
   readonly atMs: number;
   readonly stream?: string;
   readonly orderingKey?: string;
-  /** Its publisher sends it a second time, so much later. */
+  /** The publisher sends the message a second time after this delay. */
   readonly againAfterMs?: number;
-  /** By the name of the subscription. */
+  /** The handler's steps, by subscription name. */
   readonly steps: Readonly<Record<string, readonly Step[]>>;
 };
 
@@ -50,15 +50,15 @@ export type Subscriber = {
 
 export type Setup = {
   readonly store: 'firestore' | 'redis' | 'two-tier';
-  /** All of one topic. */
+  /** The subscriptions, which all belong to one topic. */
   readonly subscribers: readonly Subscriber[];
   readonly hidesAttempts: boolean;
   readonly isCompact: boolean;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
   /**
-   * The processes keep running through waits up to this length. During longer ones they are closed,
-   * which takes much less real time.
+   * The processes keep running through waits up to this length. During longer waits they are
+   * closed, which takes much less real time.
    */
   readonly awakeMs: number;
   /** The minimum back-off of the subscriptions that have a retry policy. */
@@ -167,7 +167,7 @@ function itemsOf(
       retry && isBelow(0.7) ? { kind: 'fail', repeats: true } : { kind: 'deadLetter' },
     ];
   };
-  // Messages come in bursts, so that they meet in a key, a stream or a batch.
+  // Messages come in bursts, so that they compete within a key, a stream or a batch.
   return some(1, 3, (burst) => {
     const atMs = below(troubledMs * 0.8);
     const usual = pick('stream', 'key', 'key', 'none');

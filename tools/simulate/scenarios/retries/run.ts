@@ -34,20 +34,20 @@ export type Handling = Stage & {
 };
 
 export type World = Handling & {
-  /** Every app that there was. */
+  /** Every app, including those that have ended. */
   readonly apps: readonly App[];
 };
 
-/** A run in which no handler was called for so long, and nothing is due later, stands still. */
+/** A run is stuck if no handler was called for this long, and nothing is due later. */
 const stuckMs = 45 * minute;
 /**
- * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
- * nothing is left.
+ * Repeats happen only after a lease expires, so a run continues for this many minutes after all
+ * work is finished.
  */
 const quietMinutes = 3;
-/** After a long wait the processes start so long before its end. */
+/** The processes restart this long before the end of a long wait. */
 const wakeMs = minute / 2;
-/** A record that is put off for ever must not keep a run going. */
+/** A record that is postponed for ever must not keep a run going. */
 const mostSleeps = 100;
 
 /** One service whose handlers fail and wait, for up to a month at a time. */
@@ -118,8 +118,8 @@ export function outcomeOf(world: Handling): Outcome {
 }
 
 /**
- * Looks, at the commit of a batch's effects, whether its dedup records and stream positions have
- * committed with them.
+ * Checks, when a batch's effects commit, that its dedup records and stream positions have committed
+ * with them.
  */
 export function watchBatches({ documents, seen }: Handling): void {
   const isRecorded = ({ subscriber: { name }, id, stream, seq }: Run) =>

@@ -13,7 +13,10 @@ const waits =
     count(followedIn(outcome, 'waits'), ({ run, next }) => fits(run, next));
 const isLong = ({ untilMs = 0, beganAtMs }: Run) => untilMs - beganAtMs > day;
 
-/** One situation in and outside streams, with and without a transaction. */
+/**
+ * Counts one situation in four variants: with and without a stream, and with and without a
+ * transaction.
+ */
 const inEachWay = (
   what: string,
   counted: (isThatWay: (run: Run) => boolean) => Count,
@@ -40,7 +43,7 @@ const keyWaits =
         outcome.runs.some((run) => isOf(earlier)(run) && run.end === end),
     );
 
-/** What the runs of this scenario are there to bring about, and how often a run did. */
+/** The situations that this scenario is meant to produce, each with a function that counts it. */
 export const situations: Readonly<Record<string, Count>> = {
   ...inEachWay('a retry waits for more than a day', (isThatWay) =>
     waits((run) => isThatWay(run) && isLong(run)),

@@ -20,7 +20,7 @@ import {
 /** A process records the end of a run within this time, unless something goes wrong. */
 const recordedMs = 500;
 
-/** Each run that ended in this way, with the next run of its message. */
+/** Each handler run with the given kind of end, paired with the next run of its message. */
 export const followedIn = (
   { runs }: Outcome,
   end: Run['end'],
@@ -33,8 +33,8 @@ export const followedIn = (
   );
 
 /**
- * Its process was frozen between its transaction's read and the call of the handler, so it acts on
- * what it read long before.
+ * Whether the process was frozen between the transaction's read and the call of the handler, so
+ * that the run acts on stale data.
  */
 const beganAtThaw = ({ machine, beganAtMs }: Run): boolean =>
   machine.thaws.includes(startMs + beganAtMs);
@@ -45,8 +45,8 @@ const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
   runs.filter(isOf(delivery)).some(({ machine }) => runsVersion030(machine));
 
 /**
- * Whether the end of a run may be unknown to the next one: its process was in trouble, or, with
- * 0.3.0, the transaction of a copy was open beside it.
+ * Whether the next run may not know how this run ended: the process had a fault, or, with 0.3.0, a
+ * duplicate's transaction was open at the same time.
  */
 function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0 } = run;
@@ -59,7 +59,7 @@ function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
   if (wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs))
     return true;
   if (!hasUnleasedRun(outcome, run)) return false;
-  // Its transaction was open before the freeze, and cannot commit.
+  // The next run's transaction was open before the freeze, and cannot commit.
   if (beganAtThaw(next)) return true;
   const isBeside = (other: Run) =>
     other !== run &&
@@ -78,9 +78,7 @@ const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
     return isLookUp && sinceMs >= 0 && sinceMs <= lookUpPauseMs.longest + recordedMs;
   });
 
-/**
- * The least wait after the failure of an attempt; 0 where the subscription's own policy decides.
- */
+/** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
 function leastBackOffMs(run: Run): number {
   const { subscriber, stream, attempt } = run;
   const { retry, hasNoPolicy } = subscriber;
@@ -93,8 +91,8 @@ function leastBackOffMs(run: Run): number {
 const recoveryMs = ({ plan }: Outcome): number => plan.setup.leaseMs + 2 * minute;
 
 /**
- * How late a retry may be. Only batches, a rate, other handlers, wrong clocks and a recent fault
- * delay it.
+ * How late a retry may be. Only batches, a rate limit, other handlers, clock skew and a recent
+ * fault may delay a retry.
  */
 function allowedDelayMs(outcome: Outcome, { subscriber, untilMs = 0 }: Run, next: Run): number {
   const { plan, runs } = outcome;
@@ -121,7 +119,7 @@ const failuresOf = (
     ).length;
 
 /**
- * Version 0.3.0 does not renew the claim of a transaction, so a copy takes a longer run for a
+ * Version 0.3.0 does not renew the claim of a transaction, so a duplicate mistakes a long run for a
  * crash.
  */
 const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
@@ -133,8 +131,8 @@ const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
   );
 
 /**
- * No attempt is counted or forgotten through a fault. `close` may interrupt a handler, which may or
- * may not count.
+ * Whether no fault can add or lose an attempt. `close` may interrupt a handler, which may or may
+ * not count.
  */
 const countsExactly = ({ plan, runs }: Outcome): boolean =>
   isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
@@ -142,7 +140,7 @@ const countsExactly = ({ plan, runs }: Outcome): boolean =>
 const limitOf = ({ subscriber, item }: ReturnType<typeof deliveriesIn>[number]): number =>
   subscriber.retry?.attempts ?? (item.stream === undefined ? Number.POSITIVE_INFINITY : 10);
 
-/** Why a message must not have become a dead letter. */
+/** The reason why a message should not have become a dead letter, if there is one. */
 export function faultOfLetter(
   outcome: Outcome,
   delivery: ReturnType<typeof deliveriesIn>[number],
@@ -156,7 +154,7 @@ export function faultOfLetter(
     limitOf(delivery) === 1 &&
     runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
   const failures = failuresOf(outcome, delivery) + Number(isAbandoned);
-  // A claim counts as an attempt if its process is stopped, or cannot take it back.
+  // A claim counts as an attempt if its process is stopped, or cannot release the claim.
   const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
   const mishaps = countsExactly(outcome)
     ? 0
@@ -169,7 +167,7 @@ export function faultOfLetter(
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
 
-/** What must hold of waits and attempts. */
+/** The guarantees for waits and attempts. */
 export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A retry never runs early',

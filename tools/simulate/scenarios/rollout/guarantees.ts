@@ -18,7 +18,7 @@ export const hasOnlyRestarts = (plan: Plan): boolean =>
 function stallMsOf({ runs, effects, publishedAtMs }: Outcome, run: Run): number {
   const before = effects.find(({ stream, seq }) => stream === run.stream && seq === run.seq - 1);
   const readyAtMs = Math.max(publishedAtMs.get(run.id) ?? 0, before?.atMs ?? 0);
-  // Under a concurrency limit, it may wait while other handlers keep starting.
+  // Under a concurrency limit, the message may wait while other handlers keep starting.
   const starts = (run.subscriber.concurrency ? runs : [])
     .map(({ beganAtMs }) => beganAtMs)
     .filter((atMs) => atMs > readyAtMs && atMs < run.beganAtMs);

@@ -75,7 +75,7 @@ export function pullPlanOf(seed: number): retries.Plan {
   };
 }
 
-/** The same for a service that uses `receive` with wake-ups. */
+/** The rollout plan for a service that uses `receive` with wake-ups. */
 export function pushPlanOf(seed: number): serverless.Plan {
   const plan = pullPlanOf(seed);
   const { pick, isBelow } = choicesOf(seed, 'platform');

@@ -23,7 +23,7 @@ export const post = (path: string, body: string, headers: object = {}) =>
     headers: { 'content-type': 'application/json', ...headers },
   });
 
-/** The front end answers 503 for an instance that does not. */
+/** The front end answers 503 if the instance gives no response. */
 const statusOf = (
   front: Front,
   purpose: Purpose,
@@ -82,7 +82,7 @@ export const soleSubscription = (
   isOrdered: items.some(({ orderingKey }) => orderingKey),
 });
 
-/** @param url of a wake-up; other tasks call the release */
+/** @param url the URL of a wake-up task; tasks without a URL call the release service */
 export const taskTo = ({ tell }: World, front: Front, url: string | undefined): Releaser => ({
   machine: front.machine,
   async answer({ headers, body }) {

@@ -12,12 +12,12 @@ import { type Outcome, replyIdOf } from './outcome.ts';
 
 /** The queue may dispatch a task this late if it was created in the first minutes. */
 const lateTaskMs = minute;
-/** From the broker to the front end. */
+/** The transit time from the broker to the front end. */
 const wayMs = 10;
 
 /**
- * The run as the promises of `retries` see it: a dead letter's story ends where an operator repairs
- * it.
+ * The outcome as the checks of `retries` need it: a dead letter's history ends when an operator
+ * repairs its cause.
  */
 function beforeRepairs(outcome: Outcome): retries.Outcome {
   const { plan, repaired } = outcome;
@@ -38,7 +38,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters].toSorted(
     (a, b) => a.atMs - b.atMs,
   );
-  // A push is not extended, so a slow one causes a copy.
+  // The deadline of a push is not extended, so a slow push causes a duplicate.
   const hasCopies = outcome.requests.some(
     ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs,
   );
@@ -64,12 +64,12 @@ const isPublished = ({ publications, lastTickAtMs }: Outcome, id: string): boole
 const isUndisturbed = ({ plan }: Outcome): boolean => isCalm(plan) && plan.disasters.length === 0;
 
 /**
- * Leases, gaps and the faults of the first minutes cause wake-ups for so long after a handler or a
- * publisher has worked.
+ * Leases, gaps and the faults of the first minutes can cause wake-ups for this long after a handler
+ * or a publisher has worked.
  */
 const settlesMs = 10 * minute;
 
-/** The spans of time in which the service had nothing to do but wait. The last one has no end. */
+/** The time spans in which the service had nothing to do but wait. The last span has no end. */
 function restsIn({
   plan,
   runs,
@@ -223,8 +223,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       ),
   },
   ...oncePromises,
-  // That one counts copies in the topic, and a transaction also publishes what is pending before it
-  // in its stream.
+  // The check that is left out counts copies in the topic, but here a transaction also publishes
+  // the earlier pending messages of its stream.
   ...[
     ...waitingPromises.filter(({ row }) => row !== 'No other subscription sees a retry'),
     ...orderPromises,

@@ -16,7 +16,7 @@ import { isOut, repliesOf } from './publishers.ts';
 import type { World } from './run.ts';
 import { servicesOf } from './services.ts';
 
-/** The user's program, as a request finds it. */
+/** The user's program, which serves the requests of an instance. */
 export type Program = Host & {
   readonly toolkit: Toolkit;
   readonly receivers: ReadonlyMap<string, Receiver>;
@@ -24,7 +24,7 @@ export type Program = Host & {
 
 export type Instance = Pick<Host, 'machine'> & {
   readonly place: number;
-  /** Alive, and the front end still routes requests to it. */
+  /** Whether the instance is alive, and the front end still routes requests to it. */
   isOpen(): boolean;
   /** Runs a request once the program has started. */
   serve<T>(purpose: Purpose, work: (program: Program) => Promise<T>): Promise<T>;
@@ -82,13 +82,13 @@ export function startInstance(world: World, place: number): Instance {
       const handling = handle(...call);
       const run = seen.runs.at(-1);
       if (run && (state === 'closed' || !isCovered(run))) seen.strays.push({ run, what: 'began' });
-      // A retried dead letter has left the order of its stream.
+      // A retried dead letter is exempt from the order of its stream.
       for (const one of run?.call ?? [])
         if (seen.repaired.some(isOf(one))) Object.assign(one, { stream: undefined });
       return handling;
     };
     const endpoint = form === 'event' && hasWakeUps && { endpoint: endpointOf(subscriber.name) };
-    // One handler serves every overload, so no single one fits these options.
+    // The same handler serves every overload, so no single overload fits these options.
     const given = {
       ...optionsOf(plan.setup, subscriber, machine),
       token: 'platform',

@@ -12,7 +12,9 @@ import type { World } from './run.ts';
  * them.
  */
 export type Front = {
-  /** Never fails. Pub/Sub, Cloud Tasks and users call it. */
+  /**
+   * The front end's machine, which never fails. Pub/Sub, Cloud Tasks and users call this machine.
+   */
   readonly machine: Machine;
   /** Rejects if the instance dies, or does not answer in time. */
   request<T>(purpose: Purpose, work: (program: Program) => Promise<T>): Promise<T>;
@@ -21,12 +23,12 @@ export type Front = {
   finishRollout(): Promise<void>;
 };
 
-/** The requests for which an instance has CPU, and the timer that ends it without one. */
+/** The requests for which an instance has CPU, and the timer that ends an idle instance. */
 type Load = { readonly requests: Set<() => void>; abandoned: number; cancelIdle?: () => void };
 
 /** Cloud Run's default. */
 const requestTimeoutMs = 5 * minute;
-/** Of a request: that it gets a new instance although others are running. */
+/** The probability that a request gets a new instance although others are running. */
 const scaleOut = 0.2;
 
 export function createFront(world: World): Front {

@@ -47,7 +47,7 @@ export function retryDeadLetters(world: World, front: Front): void {
 const answersLogAfterMs = 5 * minute;
 
 /**
- * Where no schedule ticks, an operator does so once for each warning that a wake-up could not be
+ * Without a schedule, an operator sends one tick for each warning that a wake-up could not be
  * created.
  */
 export async function tickForWarning(world: World, front: Front): Promise<void> {

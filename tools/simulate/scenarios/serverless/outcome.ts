@@ -10,18 +10,18 @@ export type Purpose = {
 
 export type Seen = retries.Seen & {
   /**
-   * Runs that began while no request was open that may start them, or that went on after the last
-   * one was answered.
+   * Handler runs that began without an open request that may start them, or that continued after
+   * the last request was answered.
    */
   readonly strays: { readonly run: retries.Run; readonly what: string }[];
   /**
-   * Transactions that wrote a message and resolved, and whether it was in its topic or had its task
-   * by then.
+   * The transactions that wrote a message and resolved. `isOut` says whether the message was in its
+   * topic or had its task by then.
    */
   readonly commits: { readonly item: Item; readonly isOut: boolean }[];
   /**
-   * The same for what a handler sent in its transaction, once its instance had answered all
-   * requests.
+   * The messages that handlers sent in their transactions. `isOut` is checked once the instance has
+   * answered all requests.
    */
   readonly sends: { readonly id: string; readonly isOut: boolean }[];
   /** Calls of `close` after SIGTERM. */
@@ -59,8 +59,8 @@ export type Outcome = Omit<retries.Outcome, 'plan'> &
     /** Messages and replies in their topics, with copies. */
     readonly publications: readonly Publication[];
     /**
-     * When a run without a schedule got a last tick, which may only remove copies of finished work;
-     * else infinite.
+     * When a run without a schedule got a final tick, which may only remove copies of finished
+     * work. Infinite if there was no such tick.
      */
     readonly lastTickAtMs: number;
     /** When each wake-up was created. */

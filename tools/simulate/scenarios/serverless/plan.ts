@@ -21,7 +21,7 @@ export type Setup = retries.Setup & {
   readonly hasQueue: boolean;
   /** `event`: Eventarc pushes, so a wake-up needs the option `endpoint`. */
   readonly form: 'fetch' | 'event';
-  /** An instance without a request is ended after so long. */
+  /** An instance without a request is ended after this time. */
   readonly idleMs: number;
   /** An instance keeps its CPU between requests, so a timer that starts a handler would show. */
   readonly keepsCpu: boolean;
@@ -34,14 +34,14 @@ export type Setup = retries.Setup & {
 export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {
   readonly setup: Setup;
   readonly items: readonly Item[];
-  /** Of a request: that one of the disasters strikes its instance too. */
+  /** The probability that one of the disasters also strikes the instance of a request. */
   readonly struckRequests: number;
   /**
-   * Of a commit to one of these collections: that the instances at work are killed directly after
-   * it.
+   * The probability that the busy instances are killed directly after a commit to one of these
+   * collections.
    */
   readonly crashes: { readonly collections: readonly string[]; readonly chance: number };
-  /** Of a call to Cloud Tasks or Pub/Sub: that it fails while the database works. */
+  /** The probability that a call to Cloud Tasks or Pub/Sub fails while the database works. */
   readonly failures: { readonly tasks: number; readonly pubsub: number };
   /** Stream timers vanish, as when 0.3.0 deletes one and dies. Only a sweep then ends the wait. */
   readonly losesTimers: boolean;
@@ -56,7 +56,7 @@ const storedWork = [
   'ptk-dead-letters',
 ];
 
-/** Each tick of a longer wait would take real time. */
+/** Waits are limited when a schedule ticks, because simulating each tick takes real time. */
 const longestWaitWithTicksMs = 4 * minute;
 
 /** The messages, handlers and faults of `retries`, on another platform. */
@@ -64,7 +64,7 @@ export function planOf(seed: number): Plan {
   const plan = retries.planOf(seed);
   const choices = choicesOf(seed, 'platform');
   const { pick, isBelow, below } = choices;
-  // Among many messages, the wake-up for one covers for a missing wake-up of another.
+  // With many messages, the wake-up for one message would hide the missing wake-up of another.
   const isSparse = isBelow(0.6);
   const woken = isSparse ? 'wake-ups' : pick('wake-ups', 'wake-ups', 'ticks', 'both');
   const form = pick('fetch', 'fetch', 'event');
@@ -72,7 +72,7 @@ export function planOf(seed: number): Plan {
   const setup: Setup = {
     ...plan.setup,
     isCompact: isBelow(0.35),
-    // Without a queue, `receive` leaves the back-off to the subscription.
+    // Without a queue, `receive` leaves the back-off to the subscription's retry policy.
     subscribers: plan.setup.subscribers
       .slice(0, isSparse ? 1 : undefined)
       .map((one) => ({ ...one, hasNoPolicy: one.hasNoPolicy && hasQueue })),
@@ -87,8 +87,8 @@ export function planOf(seed: number): Plan {
   const chosen = plan.items
     .slice(0, isSparse ? 1 + below(3) : undefined)
     .map((item) => itemOf(choices, setup, item));
-  // A counter carries a message past a wake-up only if it is the last one of the run, and
-  // publishing it fails.
+  // A stream's counter still holds a message after a wake-up only if that message is the last of
+  // the run, and publishing it fails.
   const isCarried = isSparse && setup.isCompact && choicesOf(seed, 'carried').isBelow(0.4);
   const items = isCarried ? chosen.slice(0, 1).map(inStream) : chosen;
   const chance = (...all: [number, ...number[]]) => (isCalm(plan) ? 0 : pick(...all));
@@ -123,8 +123,8 @@ function itemOf(
     name,
     all.map((step) => (step.kind === 'wait' ? { ...step, ms: limited(step.ms) } : step)),
   ]);
-  // A handler without a transaction publishes again in each run, and a delayed message would
-  // replace the one before.
+  // A handler without a transaction publishes again in each run, and a delayed reply would replace
+  // the previous reply.
   const mayDelayReply = hasQueue && subscribers[0]?.transaction;
   const reply: Reply = {
     ...(isBelow(0.5) && { stream: 'replies' }),

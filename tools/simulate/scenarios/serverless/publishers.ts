@@ -20,7 +20,7 @@ export const isOut = ({ broker, queue }: World, key: string): boolean =>
     ({ body }) => (JSON.parse(Buffer.from(body).toString()) as TaskBody).key === key,
   );
 
-/** A user calls the service until it has taken an order. */
+/** A user calls the service until the service has accepted an order. */
 export async function publish(world: World, front: Front, item: Item): Promise<void> {
   const order = (name: string) =>
     untilDone(
@@ -55,8 +55,8 @@ async function takeOrder(
   );
   if (way === 'publish') return toolkit.publish('orders', message);
   const order = toolkit.firestore.doc(`orders/${name}`);
-  // Only `ptk.transaction` has a wake-up follow a crash. Without ticks, another transaction must
-  // publish its key again.
+  // Only `ptk.transaction` ensures a wake-up after a crash. Without ticks, any other transaction
+  // must publish its key again.
   const publishesOnce = way === 'transaction' || world.plan.setup.hasTicks;
   const work = async (transaction: Transaction) => {
     if ((await transaction.get(order)).exists && publishesOnce) return false;
@@ -72,7 +72,7 @@ async function takeOrder(
   return hasWritten && world.seen.commits.push({ item, isOut: isOut(world, id) });
 }
 
-/** In a batch it takes the message that causes the reply. */
+/** In a batch, `send` also takes the message that causes the reply. */
 type Send = (
   message: Outgoing & { readonly topic: string },
   ...cause: Delivered[]

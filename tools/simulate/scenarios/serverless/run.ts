@@ -26,16 +26,16 @@ export type World = Omit<retries.Handling, 'plan' | 'seen'> & {
   readonly items: ReadonlyMap<string, Item>;
   /** By the id of a message, the key of the reply that its handler last sent. */
   readonly sentKeys: Map<string, string>;
-  /** Every instance that there was. */
+  /** Every instance, including those that have ended. */
   readonly instances: Instance[];
   askForTick(): void;
 };
 
-/** A run in which no handler was called for so long, and nothing is due later, stands still. */
+/** A run is stuck if no handler was called for this long, and nothing is due later. */
 const stuckMs = 45 * minute;
 /**
- * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
- * nothing is left.
+ * Repeats happen only after a lease expires, so a run continues for this many minutes after all
+ * work is finished.
  */
 const quietMinutes = 3;
 /** Requests that never end must not keep a run going. */

@@ -4,7 +4,7 @@ import type { World } from './run.ts';
 
 /**
  * The services as one instance reaches them. Unlike in an outage, Cloud Tasks and Pub/Sub may fail
- * alone, so that work is stored and not passed on.
+ * while the database works, so that work is stored but not passed on.
  */
 export function servicesOf(
   { plan, documents, redis, broker, queue, diceOf, isTroubled, tell }: World,

@@ -10,7 +10,7 @@ const retriesIf =
   (outcome) =>
     fits(outcome.plan.setup) ? followedIn(outcome, 'waits').length : 0;
 
-/** What the runs of this scenario are there to bring about, and how often a run did. */
+/** The situations that this scenario is meant to produce, each with a function that counts it. */
 export const situations: Readonly<Record<string, Count>> = {
   'a retry runs with wake-ups and no schedule': retriesIf(({ hasTicks }) => !hasTicks),
   'a retry runs with a schedule and no wake-ups': retriesIf(({ hasWakeUps }) => !hasWakeUps),

@@ -16,8 +16,8 @@ const ranHere = ({ effect, epoch, seq }: Fate): boolean =>
 /** Compares each handled message with the earlier ones of its stream and origin. */
 function checkOrder(outcome: Outcome) {
   const fates = fatesIn(outcome);
-  // A message that was numbered again after a restore or a cancellation has its place under the
-  // new number.
+  // A message that was numbered again after a restore or a cancellation is ordered by its new
+  // sequence number.
   const isReplaced = (fate: Fate) =>
     (fate.isRolledBack || fate.publications.some(({ isTombstone }) => isTombstone)) &&
     fates.some((one) => one !== fate && one.item === fate.item && !one.isRolledBack);
@@ -65,7 +65,10 @@ function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   return !isCalm(plan) && mayRepeat(first, plan);
 }
 
-/** A frozen publisher may repeat its call after the cancellation, which numbers a new message. */
+/**
+ * A frozen publisher may repeat its call after the cancellation, and so create a new numbered
+ * message.
+ */
 function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
   const [first] = numberings.filter(({ item }) => item.id === id);
   const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone);

@@ -4,7 +4,7 @@ import { subscriptionPath } from '../teams/names.ts';
 import type { Effect, Letter, Numbering, Outcome } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
 
-/** The limits that docs/internals/protocol.md states, by which a message need not be handled. */
+/** The exceptions in docs/internals/protocol.md under which a message need not be handled. */
 export const exemptions = {
   undelivered:
     'a message from around the first subscribe is delivered over `gapTimeoutMs` late (4.13)',
@@ -22,10 +22,10 @@ export type Fate = Numbering & {
   readonly effect: Effect | undefined;
   readonly turn: number;
   readonly letter: Letter | undefined;
-  /** The operator passed it on the advice of the diagnosis. */
+  /** Whether the operator moved the stream past the message, on the advice of the diagnosis. */
   readonly isPassedOnAdvice: boolean;
   readonly exemption: keyof typeof exemptions | undefined;
-  /** The subscription must handle it. */
+  /** Whether the subscription must handle the message. */
   readonly isOwed: boolean;
 };
 

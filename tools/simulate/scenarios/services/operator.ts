@@ -13,7 +13,7 @@ import type { Subscriber } from './plan.ts';
 import { confirmRestore } from './restores.ts';
 import type { World } from './run.ts';
 
-/** By then every delayed or late message has arrived. */
+/** After this time, every delayed or late message has arrived. */
 const patienceMs = 15 * minute;
 
 function give(world: World, command: Omit<Command, 'atMs'>): void {
@@ -51,7 +51,7 @@ function follow(world: World, { consumer, stream, key, diagnosis }: Problem): vo
   else give(world, { ...command, action: 'retry' });
 }
 
-/** A delayed message is expected until it is due, and then until it is released. */
+/** A delayed message is expected until its due time, and after that until its release. */
 const expectedUntilMs = ({ item, publications }: Numbering): number =>
   Math.max(item.dueMs ?? 0, item.change?.toMs ?? 0, ...publications.map(({ atMs }) => atMs));
 

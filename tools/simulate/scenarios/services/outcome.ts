@@ -3,18 +3,21 @@ import type { Item, Plan, ServiceName, Subscriber } from './plan.ts';
 
 // Times count from the start of the run.
 
-/** A sequence number, as the publisher's database committed it. A restore can repeat an item. */
+/**
+ * A sequence number, as the publisher's database committed it. After a restore, an item can be
+ * numbered again.
+ */
 export type Numbering = {
   readonly item: Item;
   readonly key: string;
   /** The messages that are ordered together: one stream on one topic, from one unwiped database. */
   readonly line: string;
-  /** The name of its counter. */
+  /** The name of the stream's counter. */
   readonly stream: string;
   readonly epoch: number;
   readonly seq: number;
   readonly atMs: number;
-  /** A restore or a wipe has removed it from the database. */
+  /** Whether a restore or a wipe has removed the numbering from the database. */
   isRolledBack: boolean;
   /** Each time that the message, or its tombstone, reached the topic. */
   readonly publications: {
@@ -69,7 +72,7 @@ export const nothingSeen = () => ({
   serviceOf: new Map<Machine, ServiceName>(),
   accepted: new Set<string>(),
   numberings: [] as Numbering[],
-  /** Without those that a restore of the subscriber's database has undone. */
+  /** Excludes the effects that a restore of the subscriber's database has undone. */
   effects: [] as Effect[],
   undone: [] as Effect[],
   letters: [] as Letter[],

@@ -21,13 +21,13 @@ export type Item = {
   readonly dueMs?: number | undefined;
   /** The publisher cancels the delayed message, or reschedules it to `toMs`. */
   readonly change?: { readonly atMs: number; readonly toMs: number | undefined } | undefined;
-  /** How much longer than usual Pub/Sub takes to deliver it. */
+  /** How much longer than usual Pub/Sub takes to deliver the message. */
   readonly lateMs: number;
   /** How often its handler fails in each subscription. */
   readonly failures: number;
-  /** Until then, Pub/Sub rejects it. */
+  /** Pub/Sub rejects the message until this time. */
   readonly unpublishedUntilMs?: number;
-  /** Until then, its handler fails. */
+  /** The message's handler fails until this time. */
   readonly failsUntilMs?: number;
 };
 
@@ -36,21 +36,26 @@ export type Subscriber = {
   readonly topic: TopicName;
   readonly transaction: boolean;
   readonly isBatched: boolean;
-  /** It is created while streams run: by `subscribe`, or `aheadMs` before the first `subscribe`. */
+  /**
+   * Set if the subscription is created while streams are running: by `subscribe`, or `aheadMs`
+   * before the first `subscribe`.
+   */
   readonly late?: { readonly atMs: number; readonly aheadMs: number | undefined };
 };
 
-/** A database goes back to a backup, or to nothing. */
+/** A database is restored from a backup, or wiped. */
 export type Restore = {
   readonly service: ServiceName;
   /** `undefined` for a wipe. */
   readonly backupAtMs: number | undefined;
   readonly atMs: number;
-  /** Otherwise the service's processes keep running. */
+  /** Whether the restore stops the service's processes. */
   readonly stopsProcesses: boolean;
   /** New messages take the keys of rolled-back ones, as with ids from a database sequence. */
   readonly reusesKeys: boolean;
-  /** When the operator confirms the publisher's restore, or seeks after the subscriber's. */
+  /**
+   * When the operator confirms the publisher's restore, or seeks after the subscriber's restore.
+   */
   readonly followUpAtMs: number | undefined;
 };
 
@@ -58,10 +63,10 @@ export type Setup = {
   /** The service of each worker. */
   readonly places: readonly ServiceName[];
   readonly subscribers: readonly Subscriber[];
-  /** Publishes under the same stream names as `sales`. */
+  /** A second service that publishes under the same stream names as `sales`. */
   readonly second?: { readonly service: ServiceName; readonly hasSameEpoch: boolean } | undefined;
   readonly restore?: Restore | undefined;
-  /** The streams rest for days, and continue at `untilMs`. */
+  /** The streams are idle for days, and continue at `untilMs`. */
   readonly idle?:
     | { readonly untilMs: number; readonly expiring: readonly ServiceName[] }
     | undefined;
@@ -74,7 +79,7 @@ export type Setup = {
 
 export type Plan = TroubledPlan & { readonly setup: Setup; readonly items: readonly Item[] };
 
-/** What a run is aimed at. */
+/** The subjects on which a run can focus. */
 const themes = [
   'publisher restore',
   'join',

@@ -84,7 +84,8 @@ function unexpiredIn({ databases }: World, expiring: readonly ServiceName[]): st
     // The simulator itself created the counters that have numbered nothing.
     const all = byId<Counter>('ptk-streams');
     const counters = all.filter(([, { next }]) => next > 1);
-    // Such a counter has no origin, so it keeps the cursors of its epoch.
+    // A counter that has numbered nothing has no origin, so it keeps the cursors of its epoch from
+    // expiring.
     const cursors = byId<{ epoch: number }>('ptk-cursors').filter(
       ([, { epoch }]) => !all.some(([, one]) => one.next === 1 && one.epoch === epoch),
     );

@@ -17,7 +17,7 @@ export type App = Process & {
   shutDown(): Promise<void>;
 };
 
-/** A closed process lives on for so long, to show what it has left running. */
+/** A closed process stays alive for this long, to reveal any work that it has left running. */
 const lingerMs = 20_000;
 
 function optionsOf(

@@ -34,7 +34,7 @@ const isStraggler = (outcome: Outcome, look: Look) =>
   copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
 /**
- * Whether every message that the subscription has got of the stream has had its effect, or has
+ * Whether every message of the stream that the subscription has received has had its effect, or has
  * become a dead letter.
  */
 function isFinished(outcome: Outcome, look: Look): boolean {
@@ -51,7 +51,8 @@ function isFinished(outcome: Outcome, look: Look): boolean {
         (effect) => effect.id === one.id && effect.subscriber === subscriber && effect.atMs <= atMs,
       ) ||
       lettersOf(outcome, { id: one.id, subscriber }).length > 0 ||
-      // It has yet to arrive, and will be a dead letter or a duplicate of one.
+      // On a late subscription, the message may still arrive, as a dead letter or a duplicate of a
+      // dead letter.
       subscriber.late !== undefined,
   );
 }
@@ -86,7 +87,7 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
 };
 
 /**
- * Whether a handler is at work on it, in a process that has had no trouble and so still has its
+ * Whether a handler is running the message, in a process that has had no fault and so still has its
  * lease.
  */
 const isRunning = (look: Look): boolean =>

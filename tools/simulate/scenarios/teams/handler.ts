@@ -14,8 +14,8 @@ import type { World } from './run.ts';
 type Given = Context & Partial<Pick<Parameters<TransactionHandler>[1], 'transaction' | 'send'>>;
 
 /**
- * The user's handler of one subscription in one process. It takes its time, fails, publishes
- * replies, and its process is stopped around its effect.
+ * The user's handler of one subscription in one process. The handler takes time, may fail, and
+ * publishes replies. Its process may be stopped just before or after its effect.
  */
 export function handlerOf(
   world: World,
@@ -29,7 +29,7 @@ export function handlerOf(
   const strikes = (what: string, chance: number) => isTroubled() && dice.strikes(what, chance);
   const mayStop = handlerStops(world, { machine, place }, dice);
 
-  /** A handler is not told that it runs a retry, so this looks at who holds the dead letter. */
+  /** A handler is not told that it runs a retry, so this checks who holds the dead letter. */
   const retryOf = (key: string | undefined): number =>
     world
       .all<DeadLetterRecord>('ptk-dead-letters')

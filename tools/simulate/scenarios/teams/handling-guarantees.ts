@@ -15,7 +15,7 @@ import { repliesIn } from './publishing-guarantees.ts';
 
 type Delivery = Pick<Run, 'id' | 'subscriber'>;
 
-/** Each message that a subscription got, once. */
+/** Each message that a subscription received, without duplicates. */
 export const deliveriesIn = ({ plan, publications }: Outcome): Delivery[] =>
   plan.setup.subscribers.flatMap((subscriber) =>
     [
@@ -38,12 +38,12 @@ const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
   lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
 
 /**
- * An earlier message that leaves the outbox so soon after `subscribe` has created a subscription
- * counts as published before that (protocol 4.13).
+ * An earlier message that leaves the outbox within this time after `subscribe` has created a
+ * subscription counts as published before the creation (protocol 4.13).
  */
 const creationLagMs = 10_000;
 
-/** Whether a message could be handled, and must not have become a dead letter for this reason. */
+/** Whether a dead letter's reason is unjustified, because the message could have been handled. */
 function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Letter): boolean {
   const { plan, unblockings, subscribedAtMs, publications } = outcome;
   const { late, consumer } = plan.setup.subscribers.find(({ name }) => name === subscription) ?? {};
@@ -82,8 +82,8 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
 }
 
 /**
- * Whether a call went wrong with which a process writes a failure to the cursor. A failure that the
- * store does not take is no attempt.
+ * Whether a call that writes a failure to the cursor went wrong. A failure that is not stored does
+ * not count as an attempt.
  */
 function mayBeUnrecorded({ machine, beganAtMs, signal }: Run, next: Run): boolean {
   // A handler that a shutdown has aborted uses no attempt.
@@ -111,7 +111,7 @@ const mayAffect = (
   (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
 
 /**
- * The failed runs of a stream's message, each with the next run and with how many have failed since
+ * The failed runs of a stream's message, each with the next run and the number of failures since
  * the stream was last resumed.
  */
 export function attemptsIn({
@@ -138,7 +138,7 @@ export function attemptsIn({
   });
 }
 
-/** What must hold of the runs of handlers, and of dead letters. */
+/** The guarantees for handler runs and dead letters. */
 export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'No message is lost',
@@ -200,7 +200,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'Attempts of a message in a stream are spaced by a back-off',
     check: (outcome) =>
       each(attemptsIn(outcome), ({ failed, next, failures }) => {
-        // Where things go wrong, earlier failures may not have been counted.
+        // Under faults, earlier failures may not have been counted.
         const leastMs = 1_000 * 2 ** (isCalm(outcome.plan) ? failures - 1 : 0);
         const afterMs = next.beganAtMs - failed.beganAtMs;
         return (
@@ -235,8 +235,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         const asked = letters.filter(
           ({ action, isConfirmed }) => action === 'retry' && isConfirmed,
         ).length;
-        // A transaction that loses against another one runs its handler again, and `close`
-        // interrupts a run.
+        // A transaction that loses a conflict runs its handler again, and `close` interrupts a run.
         const failed = outcome.runs.filter((run) => isOf(delivery)(run) && run.end === 'failed');
         // A compact stream may number a repeated publish again, and that copy has its own attempts.
         const firstSeq = outcome.runs.find(isOf(delivery))?.seq;

@@ -3,7 +3,7 @@ import { projectId } from '../../toolkit/settings.ts';
 export const serviceNames = ['sales', 'shipping'] as const;
 export type ServiceName = (typeof serviceNames)[number];
 
-/** The one service that may publish to each topic. */
+/** The only service that may publish to each topic. */
 export const publishers = {
   orders: 'sales',
   refunds: 'sales',

@@ -21,7 +21,8 @@ import type { World } from './run.ts';
 export async function startOnCall(world: World): Promise<never> {
   const { plan, time, documents, redis } = world;
   const dice = world.diceOf('operator on call');
-  // Its reads take no time and never fail, so a diagnosis and the truth are of the same instant.
+  // These reads are instant and never fail, so that a diagnosis and the true state are from the
+  // same moment.
   const client = documentsClient(documents, {
     call: async (_, apply) => apply(),
     here: (run) => run(),
@@ -161,8 +162,8 @@ async function follow(world: World, look: Look, dice: Dice): Promise<void> {
   )
     return;
   if (action !== 'retry' && action !== 'skip') return;
-  // These must pass over the numbers that they cannot receive without help, and a skip would hide
-  // it if they did not.
+  // Late and filtered subscriptions must pass the sequence numbers that they cannot receive,
+  // without an operator. A skip would hide a failure to do so.
   if (state === 'missing' && (subscriber.late || subscriber.region)) return;
   await world.time.pause(dice.below(10_000));
   const app = anyOf(world.openApps(subscriber.service), dice);

@@ -10,8 +10,8 @@ import { topicOfStream } from './plan.ts';
 import type { World } from './run.ts';
 
 /**
- * Each minute one operator works off the stored dead letters of both services, and another one lets
- * blocked streams go on.
+ * Each minute, one operator processes the stored dead letters of both services, and another
+ * operator unblocks streams.
  */
 export function startOperators(world: World): void {
   const { all } = world;
@@ -34,7 +34,7 @@ export function startOperators(world: World): void {
 
 type Work = (world: World, toolkit: Toolkit, dice: Dice) => Promise<void>;
 
-/** Work that fails, or whose process dies, is taken up again in the next minute. */
+/** Work that fails, or whose process dies, is retried in the next minute. */
 async function eachMinute(
   world: World,
   name: string,
@@ -58,7 +58,9 @@ const needsRepublishing = ({ all }: World, name: string): boolean =>
       service.version === '0.3.0' && subscription?.name === name && !subscription.storesDeadLetters,
   );
 
-/** Discards what can never be handled, and retries the rest: by id, or by a filter. */
+/**
+ * Discards the dead letters that can never be handled, and retries the rest, by id or by a filter.
+ */
 const workOffLetters: Work = async (world, { deadLetters }, dice) => {
   const { seen, items, sinceMs, tell } = world;
   for await (const { id, key, subscription, reason, message } of deadLetters.list()) {

@@ -4,7 +4,7 @@ import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
 import type { ServiceName } from './names.ts';
 import type { Item, Plan, Publishing, Subscriber } from './plan.ts';
 
-/** A call of a handler. Instants are counted from the beginning of the run. */
+/** A call of a handler. Times count from the start of the run. */
 export type Run = {
   readonly subscriber: Subscriber;
   /** The body of its message. */
@@ -14,7 +14,7 @@ export type Run = {
   readonly machine: Machine;
   readonly signal: AbortSignal;
   readonly beganAtMs: number;
-  /** Which retry of its dead letter this is; 0 for a delivery. */
+  /** Which retry of the message's dead letter this run is, or 0 for a normal delivery. */
   readonly retry: number;
   /** The keys of the replies that it has published or sent. */
   readonly replyKeys: string[];
@@ -32,7 +32,7 @@ export type Publication = {
   readonly stream: string | undefined;
   readonly seq: number;
   readonly atMs: number;
-  /** Short names of subscriptions. */
+  /** The short names of the subscriptions that received the message. */
   readonly takenBy: readonly string[];
 };
 
@@ -41,12 +41,12 @@ export type Finish = {
   readonly call: 'flush' | 'close';
   readonly machine: Machine;
   /**
-   * The keys that its process had committed before the call, and those of them that were neither in
-   * a topic nor in a task afterwards.
+   * `owed` has the keys that the process had committed before the call. `unfinished` has those that
+   * were neither in a topic nor in a task afterwards.
    */
   readonly owed: readonly string[];
   readonly unfinished: readonly string[];
-  /** It has warned that it leaves messages to others. */
+  /** Whether the call warned that it leaves messages to other processes. */
   readonly hasWarned: boolean;
 };
 
@@ -84,7 +84,8 @@ export type Unblocking = {
 };
 
 /**
- * A diagnosis of a stream, or with `id` of a message, and their runs as they were at that instant.
+ * A diagnosis of a stream, or of a message if `id` is set, with the state of the handler runs at
+ * that moment.
  */
 export type Look = {
   readonly subscriber: Subscriber;
@@ -96,12 +97,12 @@ export type Look = {
   readonly runs: readonly (Run & { readonly isStopped: boolean })[];
 };
 
-/** What publishers, handlers and operators write down while a run goes on. */
+/** What publishers, handlers and operators record during a run. */
 export type Seen = {
-  /** By id, the messages whose publisher was told that they are published. */
+  /** The messages whose publish was confirmed to the publisher, by id. */
   readonly accepted: Map<string, Item>;
   readonly done: Publishing[];
-  /** What `publish` answered to other data under a used key. */
+  /** The results of `publish` for different data under a used key. */
   readonly reuses: { readonly id: string; readonly answer: string }[];
   readonly runs: Run[];
   /** In the order in which they happened. */
@@ -114,18 +115,18 @@ export type Seen = {
   /** The messages for which `retryNow` was accepted. */
   readonly retriesNow: string[];
   /**
-   * By subscription, when the last `subscribe` resolved that may have created it; else the first
-   * one.
+   * By subscription, when the last `subscribe` that may have created it resolved, or otherwise the
+   * first `subscribe`.
    */
   readonly subscribedAtMs: Map<string, number>;
   /** Calls that an account was not allowed to make. */
   readonly denials: ('topic' | 'queue')[];
   /**
-   * Keys whose outbox entry in a stream has counted a failed attempt, while no publish had failed
-   * except by a denial.
+   * The keys of stream messages whose outbox entry has counted a failed attempt, although the only
+   * failed publishes were permission denials.
    */
   readonly backedOff: Set<string>;
-  /** Every process that there was, and its service by its name. */
+  /** Every process, including those that have ended, and the service of each process by name. */
   readonly machines: Machine[];
   readonly serviceOf: Map<string, ServiceName>;
 };
@@ -149,7 +150,7 @@ export const nothingSeen = (): Seen => ({
   retriesNow: [],
 });
 
-/** What is left of a run once nothing was wrong any more, and everything had time to end. */
+/** The final state of a run, after the faults have ended and all work has had time to finish. */
 export type Outcome = Seen & {
   readonly plan: Plan;
   readonly items: ReadonlyMap<string, Item>;

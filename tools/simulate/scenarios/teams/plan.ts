@@ -10,28 +10,28 @@ export type Region = 'eu' | 'us';
 export type Flaw = {
   readonly subscription: string;
   readonly runs: number;
-  /** `publishes`: the handler lets the error of a `publish` of its own escape. */
+  /** `publishes`: the handler calls `publish`, and does not catch its error. */
   readonly how: 'throws' | 'publishes';
 };
 
-/** A message. Its body is its id; instants are counted from the beginning of the run. */
+/** A message. Its body is its id. Times count from the start of the run. */
 export type Item = {
   readonly id: string;
   readonly topic: TopicName;
   /** An attribute, for filters. */
   readonly region: Region;
   readonly stream?: string;
-  /** For a publisher's message; `delayMs` is for a handler's. */
+  /** `dueMs` applies to a publisher's message, and `delayMs` to a handler's message. */
   readonly dueMs?: number;
   readonly delayMs?: number;
   /** The handler sets no stream: the toolkit derives `stream` from the forwarded attributes. */
   readonly isStreamDerived?: true;
   readonly flaw?: Flaw;
-  /** What the subscription that replies publishes for it, in this order. */
+  /** The replies that the replying subscription publishes for this message, in order. */
   readonly replies: readonly Item[];
 };
 
-/** Messages that sales publishes together. */
+/** Messages that the sales service publishes together. */
 export type Publishing = {
   readonly id: string;
   readonly atMs: number;
@@ -42,9 +42,9 @@ export type Publishing = {
    */
   readonly calls: 'list' | 'in turn' | 'at once';
   readonly transaction: 'none' | 'committed' | 'rolled back';
-  /** A job is a process of its own, which exits after its `flush` or `close`. */
+  /** A job is a separate process, which exits after its `flush` or `close`. */
   readonly by: 'app' | 'app that flushes' | 'job that flushes' | 'job that closes';
-  /** Afterwards other data are published under the key of its first message. */
+  /** Whether different data are published afterwards under the key of the first message. */
   readonly reusesKey: boolean;
 };
 
@@ -53,9 +53,12 @@ export type Subscriber = {
   readonly service: ServiceName;
   readonly topic: TopicName;
   readonly consumer: string;
-  /** It receives only messages of this region. */
+  /** The subscription receives only messages of this region. */
   readonly region?: Region;
-  /** It is created while streams run: by `subscribe`, or so long before its first `subscribe`. */
+  /**
+   * Set if the subscription is created while streams are running: by `subscribe`, or some time
+   * before the first `subscribe`.
+   */
   readonly late?: {
     readonly atMs: number;
     readonly by: 'subscribe' | 'terraform';
@@ -63,7 +66,7 @@ export type Subscriber = {
   };
   readonly transaction: boolean;
   /**
-   * How its handler publishes replies: with the attributes that came and no key, or by
+   * How the handler publishes replies: by `publish` with the received attributes and no key, or by
    * `context.send`.
    */
   readonly replies?: 'publish' | 'send';
@@ -73,12 +76,12 @@ export type Subscriber = {
 export type Setup = {
   /** Where each service keeps its keys. */
   readonly stores: Readonly<Record<ServiceName, 'firestore' | 'redis' | 'two-tier'>>;
-  /** The service of each process that runs at a time. */
+  /** The service of each concurrent process. */
   readonly places: readonly ServiceName[];
   readonly subscribers: readonly Subscriber[];
   /**
-   * Whether a service may create tasks in the other's queue. It may never publish to the other's
-   * topics.
+   * Whether a service may create tasks in the other service's queue. Publishing to the other
+   * service's topics is never allowed.
    */
   readonly sharesQueues: boolean;
   readonly hidesAttempts: boolean;
@@ -89,8 +92,8 @@ export type Setup = {
 };
 
 /**
- * The first delivery of a message to `packing` takes so long; if that is for ever, something
- * outside the toolkit has acked it.
+ * The first delivery of a message to `packing` is delayed by this time. An infinite delay means
+ * that something outside the toolkit has acked the message.
  */
 export type Straggler = { readonly id: string; readonly lateMs: number };
 
@@ -113,12 +116,15 @@ const withDerivedStream = (source: string | undefined, reply: Item): Item =>
 export const itemsOf = ({ publishings }: Plan): Item[] =>
   publishings.flatMap(({ items }) => items.flatMap((item) => [item, ...item.replies]));
 
-/** Each part has dice of its own, so that a new choice in one leaves the others as they are. */
+/**
+ * Each part has its own random numbers, so that a new choice in one part does not change the
+ * others.
+ */
 export function planOf(seed: number): Plan {
   const troubledMs = (2 + choicesOf(seed, 'length').below(4)) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), troubledMs);
   const publishings = publishingsOf(choicesOf(seed, 'publishings'), setup, troubledMs);
-  // A straggler may become a dead letter, which needs a place.
+  // A straggler may become a dead letter, which needs a store that keeps dead letters.
   const straggler =
     setup.stores.shipping === 'redis'
       ? undefined
@@ -169,7 +175,8 @@ function setupOf({ pick, isBelow, below }: Choices, troubledMs: number): Setup {
     ...(isLate && { late }),
     ...(isFiltered && { region: pick<Region>('eu', 'us') }),
   };
-  // A message from before a late subscription may become a dead letter, which needs a place.
+  // A message from before a late subscription may become a dead letter, which needs a store that
+  // keeps dead letters.
   const storeOf = (service: ServiceName) =>
     pick(
       'firestore',

@@ -14,7 +14,7 @@ export type Process = Host & {
   readonly toolkit: Toolkit;
   /** The keys of the messages that its publishers have committed. */
   readonly committed: string[];
-  /** Calls `flush` or `close`, and writes down what that has left unfinished. */
+  /** Calls `flush` or `close`, and records what the call has left unfinished. */
   finish(call: 'flush' | 'close'): Promise<void>;
 };
 

@@ -8,15 +8,14 @@ import type { Item, Publishing } from './plan.ts';
 import { type Process, startProcess } from './process.ts';
 import type { World } from './run.ts';
 
-/** Has sales publish, each time at its instant of the plan. */
+/** Makes the sales service publish at the planned times. */
 export function startPublishers(world: World): void {
   for (const publishing of world.plan.publishings)
     world.time.at(startMs + publishing.atMs, () => void publish(world, publishing));
 }
 
 /**
- * Overwrites each body as soon as the call has returned, as a publisher does that reuses its
- * buffers.
+ * Overwrites each body as soon as the call has returned, like a publisher that reuses its buffers.
  */
 function call(
   toolkit: Toolkit,
@@ -56,7 +55,7 @@ async function callAll(
       await call(toolkit, topic, list, transaction);
 }
 
-/** @returns whether this try has committed the messages, and no earlier one */
+/** @returns whether this attempt, and not an earlier attempt, has committed the messages */
 async function commit(
   { toolkit, firestore }: Process,
   publishing: Publishing,
@@ -103,7 +102,7 @@ async function publish(world: World, publishing: Publishing): Promise<void> {
       try {
         if (await commit(process, publishing, tries === 1))
           process.committed.push(...items.map((item) => item.id));
-        // After an error the messages stay stored, for a relay.
+        // After an error, the messages stay in the outbox for a relay.
         if (by !== 'app')
           await process.finish(by === 'job that closes' ? 'close' : 'flush').catch(() => {});
       } finally {
@@ -123,8 +122,8 @@ const describe = ({ id, stream, region, dueMs }: Item): string =>
   `${id} [${[stream, region, dueMs !== undefined && `due at ${dueMs}`].filter(Boolean).join(' ')}]`;
 
 /**
- * A later message under the id of a delayed one replaces it, and without a stream only the consumer
- * sees the conflict.
+ * A later message with the id of a delayed message replaces that message. Without a stream, only
+ * the consumer sees the conflict.
  */
 async function reuseKey(world: World, { id, topic, stream, dueMs, region }: Item): Promise<void> {
   if (stream === undefined || dueMs !== undefined) return;

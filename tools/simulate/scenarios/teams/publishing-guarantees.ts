@@ -13,8 +13,8 @@ export const repliesIn = ({ effects, items }: Outcome, how?: 'publish' | 'send')
   );
 
 /**
- * A delayed message that is published again after its release gets a second number; the first one
- * counts.
+ * A delayed message that is published again after its release gets a second sequence number. The
+ * first number counts.
  */
 const numberOf = ({ publications }: Outcome, { id }: Item): number =>
   Math.min(...publications.filter((one) => one.id === id).map(({ seq }) => seq));
@@ -29,7 +29,7 @@ const numberedInOrder = (outcome: Outcome, items: readonly Item[]) =>
       `${second.id} is not numbered after ${first.id}`,
   );
 
-/** What differs between a message in a topic and the message that was given. */
+/** The difference between a message in a topic and the message that was passed to `publish`. */
 function changeIn(
   { id, topic, stream, attributes }: Publication,
   item: Item | undefined,
@@ -52,7 +52,7 @@ function dueMsOf({ runs }: Outcome, { id, dueMs, delayMs }: Item): number | unde
   );
 }
 
-/** What must hold of the topics and queues. */
+/** The guarantees for topics and queues. */
 export const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message is published as it was given',

@@ -31,17 +31,17 @@ export type World = Stage & {
   readonly queue: Queue;
   /** The names of the subscriptions that exist. */
   readonly created: Set<string>;
-  /** Every app that there was. */
+  /** Every app, including those that have ended. */
   readonly apps: readonly App[];
   openApps(service?: ServiceName): readonly App[];
   readonly strike: Strike;
 };
 
-/** What is not over by then stands still. */
+/** Work that is unfinished after this time is stuck. */
 const longestMs = 120 * minute;
 /**
- * What is repeated is repeated once a lease is over, so a run goes on for some minutes in which
- * nothing is left.
+ * Repeats happen only after a lease expires, so a run continues for this many minutes after all
+ * work is finished.
  */
 const quietMinutes = 3;
 
@@ -126,15 +126,15 @@ function upgradeForDeadLetters(world: World): void {
 }
 
 /**
- * Writes down the effects of transactions as they commit, and the outbox entries that a relay has
- * put off for no other reason than a denial.
+ * Records the effects of transactions as they commit, and the outbox entries that a relay has
+ * postponed only because of a permission denial.
  */
 function watchCommits(world: World): void {
   const { documents, broker, all, seen } = world;
   watchEffects(world, seen);
   documents.onCommit('ptk-outbox', () => {
     if (seen.machines.some(mayHaveFailedToPublish)) return;
-    // A relay also puts off an entry that it has published and could not mark.
+    // A relay also postpones an entry that it has published but could not mark as published.
     const isPublished = (key: string) =>
       broker.log.some(({ outgoing }) => outgoing.attributes[attribute.key] === key);
     for (const { key, stream, attempts } of all<Entry>('ptk-outbox'))
@@ -142,9 +142,7 @@ function watchCommits(world: World): void {
   });
 }
 
-/**
- * Whether a publish of this machine went wrong, or it was frozen, so that one may have timed out.
- */
+/** Whether a publish of this machine failed, or may have timed out during a freeze. */
 const mayHaveFailedToPublish = ({ badCalls, stops, isAlive }: Machine): boolean =>
   badCalls.some(({ what }) => what === 'a call of publish') || stops.length > (isAlive() ? 0 : 1);
 

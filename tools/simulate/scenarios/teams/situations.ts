@@ -16,7 +16,7 @@ const sharesStream = ({ items }: Publishing): boolean =>
       stream !== undefined && items.slice(0, index).some((before) => before.stream === stream),
   );
 
-/** Effects of a number whose predecessor the subscription never got. */
+/** Counts the effects of messages whose predecessor the subscription never received. */
 const passedOver =
   (fits: (subscriber: Subscriber) => boolean) =>
   ({ effects, publications }: Outcome) =>
@@ -35,8 +35,8 @@ const finished = (call: 'flush' | 'close') => (outcome: Outcome) =>
   count(outcome.finishes, (one) => one.call === call && one.owed.length > 0);
 
 /**
- * What the runs of the two teams are there to bring about, and how often a run did. A promise that
- * no run puts to the test proves nothing.
+ * The situations that this scenario is meant to produce, each with a function that counts it. A
+ * guarantee that no run tests proves nothing.
  */
 export const situations: Readonly<Record<string, (outcome: Outcome) => number>> = {
   'a list has two messages of one stream': published(
