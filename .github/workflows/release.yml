@@ -11,38 +11,8 @@ jobs:
   ci:
     uses: ./.github/workflows/ci.yml
 
-  test:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 60
-    env:
-      FAIL_ON_SKIP: 1
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          # Tests of upgrades take released versions from the history.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          tier: release
-      - run: npm ci
-      - run: npm run test:release
-
-  released-tests:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          # The tests come from the last release's commit.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          # The modules are then checked with Google's Terraform provider.
-          tier: release
-      - run: npm ci
-      - run: npm run released-tests
+  release-tests:
+    uses: ./.github/workflows/release-tests.yml
 
   pack:
     runs-on: ubuntu-24.04
@@ -68,7 +38,7 @@ jobs:
 
   # A separate job, so that no dependency runs with the permission to publish.
   publish:
-    needs: [ci, test, released-tests, pack]
+    needs: [ci, release-tests, pack]
     runs-on: ubuntu-24.04
     timeout-minutes: 10
     permissions:

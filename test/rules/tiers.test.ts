@@ -113,11 +113,18 @@ test.each([
 test('a release waits for CI, the release tier and the released tests, but not for a search', () => {
   const release = textOf('.github/workflows/release.yml');
   expect(release).toContain('  ci:\n    uses: ./.github/workflows/ci.yml');
-  expect(release).toMatch(/ {2}test:\n( {4}.*\n)* +- run: npm run test:release\n/);
-  expect(release).toMatch(/ {2}released-tests:\n( {4}.*\n)* +- run: npm run released-tests\n/);
-  expect(release).toContain('FAIL_ON_SKIP: 1');
-  expect(release).toContain('  publish:\n    needs: [ci, test, released-tests, pack]');
+  expect(release).toContain('  release-tests:\n    uses: ./.github/workflows/release-tests.yml');
+  expect(release).toContain('  publish:\n    needs: [ci, release-tests, pack]');
   expect(textOf('.github/workflows/search.yml')).toContain('npm run test:search');
+});
+
+test('the release tier and the released tests run on each push to main', () => {
+  const workflow = textOf('.github/workflows/release-tests.yml');
+  expect(workflow).toContain('on:\n  push:\n    branches: [main]\n  workflow_call:\n');
+  expect(workflow).toMatch(
+    / {2}test:\n( {4}.*\n)* +FAIL_ON_SKIP: 1\n( {4}.*\n)* +- run: npm run test:release\n/,
+  );
+  expect(workflow).toMatch(/ {2}released-tests:\n( {4}.*\n)* +- run: npm run released-tests\n/);
 });
 
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {

@@ -1,0 +1,47 @@
+name: Release tests
+
+on:
+  push:
+    branches: [main]
+  workflow_call:
+
+permissions:
+  contents: read
+
+# A run is never cancelled. Of the pushes during a run, only the latest is tested next.
+concurrency:
+  group: release-tests-${{ github.ref }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    env:
+      FAIL_ON_SKIP: 1
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # Tests of upgrades take released versions from the history.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          tier: release
+      - run: npm ci
+      - run: npm run test:release
+
+  released-tests:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The tests come from the last release's commit.
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          # The modules are then checked with Google's Terraform provider.
+          tier: release
+      - run: npm ci
+      - run: npm run released-tests
