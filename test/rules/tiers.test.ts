@@ -127,6 +127,14 @@ test('the release tier and the released tests run on each push to main', () => {
   expect(workflow).toMatch(/ {2}released-tests:\n( {4}.*\n)* +- run: npm run released-tests\n/);
 });
 
+test('a job checks that it starts the oldest Postgres that the manual supports', () => {
+  const [, oldest] = /Postgres (\d+) or later/.exec(textOf('docs/postgres.md')) ?? [];
+  const workflow = textOf('.github/workflows/release-tests.yml');
+  expect(workflow).toContain(`version: [${oldest}, `);
+  expect(workflow).toMatch(/ postgres: \$\{\{ matrix\.version \}\}\n/);
+  expect(workflow).toMatch(/check-postgres-version\.ts \$\{\{ matrix\.version \}\}\n/);
+});
+
 test('a file is listed as running on Firestore alone only if it would otherwise run on Postgres too', () => {
   expect(
     Object.keys(firestoreOnly).filter(
