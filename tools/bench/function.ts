@@ -18,7 +18,7 @@ type Asked = { readonly sides: readonly (readonly [string, Side])[]; readonly re
  * Each side's median, and the median and spread of its ratios to the bare function of the same
  * round.
  */
-const besideBare = (
+const comparedWithBare = (
   measured: Readonly<Record<string, readonly number[]>>,
   figure: string,
   ratio: string,
@@ -37,7 +37,7 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
     const starts = sides.map(
       ([name, side]) => [name, async () => (await startOnce(side, side.lane()())).ms] as const,
     );
-    return besideBare(
+    return comparedWithBare(
       await inTurn('ms to the first answer', repeats, Object.fromEntries(starts)),
       'StartMs',
       'StartRatio',
@@ -60,7 +60,11 @@ const parts: Readonly<Record<string, (asked: Asked) => Promise<Figures>>> = {
         };
       }
       return {
-        ...besideBare(await inTurn('messages a second', repeats, rates), 'PerSecond', 'RateRatio'),
+        ...comparedWithBare(
+          await inTurn('messages a second', repeats, rates),
+          'PerSecond',
+          'RateRatio',
+        ),
         ...Object.fromEntries(
           [...cpuMs].map(([name, rounds]) => [`${name}CpuMs`, median(rounds.slice(-repeats))]),
         ),

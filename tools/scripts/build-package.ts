@@ -51,7 +51,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
   const textFiles: string[] = [];
   const texts: Plugin = {
     name: 'texts',
-    transform: (code, id) => ({ code: withTexts(code, dirname(id), textFiles), map: null }),
+    transform: (code, id) => ({ code: inlineReadFiles(code, dirname(id), textFiles), map: null }),
   };
   const built = await rolldown({
     input: inputOf([...library, ...programs]),
@@ -76,7 +76,10 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     paths: { express: './express-bundle.cjs' },
     banner: checkFirst,
     plugins: [
-      { name: 'late-modules', renderChunk: (code) => ({ code: inLatin(late(code)), map: null }) },
+      {
+        name: 'late-modules',
+        renderChunk: (code) => ({ code: escapeNonAscii(deferBuiltinImports(code)), map: null }),
+      },
     ],
     minify: false,
     minifyInternalExports: false,
@@ -103,7 +106,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
  * Inlines the files that a module reads by a relative path, because users may bundle the package.
  * @param files receives the paths of the inlined files
  */
-function withTexts(code: string, folder: string, files: string[]): string {
+function inlineReadFiles(code: string, folder: string, files: string[]): string {
   const inlined = code.replace(
     /readFileSync\(\s*new URL\(\s*'(\.\.?\/[^']+)',\s*import\.meta\.url,?\s*\),\s*'utf8',?\s*\)/g,
     (_, file: string) => {
@@ -122,7 +125,7 @@ function withTexts(code: string, folder: string, files: string[]): string {
  * export would fail at link time, before the version check could run. `hash` and `randomUUID` load
  * on first use, because `node:crypto` takes as long to load as the whole library.
  */
-const late = (code: string): string =>
+const deferBuiltinImports = (code: string): string =>
   code.replace(
     /^import \{ ([^}]*) \} from "(node:(?:buffer|crypto|timers))";$/gm,
     (_, list: string, module: string) => {
@@ -141,7 +144,7 @@ const late = (code: string): string =>
  * Escapes non-ASCII characters. A single character outside Latin-1, such as an ellipsis, makes V8
  * store and read the whole file at two bytes per character.
  */
-const inLatin = (code: string): string =>
+const escapeNonAscii = (code: string): string =>
   code.replace(
     /[^\0-\x7f]/g,
     (character) => `\\u${character.charCodeAt(0).toString(16).padStart(4, '0')}`,

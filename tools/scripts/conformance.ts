@@ -12,7 +12,7 @@ const tablePath = `${root}src/emulator/CONFORMANCE.md`;
 
 const tests = readNumberedTests();
 const outcomes = await runTests();
-const keptColumn = googleColumnKept();
+const keptColumn = existingGoogleColumn();
 const rows = [...statements].map(([number, statement]): Row => {
   const own = outcomes.filter((outcome) => outcome.number === number);
   const google = keptColumn ? (keptColumn.get(number) ?? 'not run') : googleResult(own);
@@ -46,7 +46,7 @@ async function runTests(): Promise<readonly Outcome[]> {
 }
 
 /** The existing column for Google's emulators, if they are not installed on this machine. */
-function googleColumnKept(): ReadonlyMap<number, string> | undefined {
+function existingGoogleColumn(): ReadonlyMap<number, string> | undefined {
   const missing = Object.values(findGoogleEmulators()).flatMap((found) =>
     'missing' in found ? found.missing : [],
   );

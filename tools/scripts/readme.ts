@@ -48,7 +48,7 @@ export const options = Object.entries(optionTables).flatMap(([table, of]) =>
 type Option = (typeof options)[number];
 
 /** For the option tables that no deployable reads, the functions that accept those options. */
-const takers: Readonly<Record<string, string>> = {
+const functionsByOptionTable: Readonly<Record<string, string>> = {
   dedupOptions: '`createDedup`, `createIdempotent`',
   versionedOptions: '`createVersioned`',
   pullOptions: '`startPull`',
@@ -105,7 +105,7 @@ const optionRow = ({ everyEnv, ...option }: Option, program: Reader): string =>
       );
 const libraryRow = (option: Option): string =>
   row(
-    takers[option.table] ?? '',
+    functionsByOptionTable[option.table] ?? '',
     code(option.name),
     code(option.default),
     range(option),

@@ -80,7 +80,7 @@ export async function startMeters({ store }: Way, time?: Time): Promise<Meters> 
  * Lines of Redis MONITOR that are not counted: calls made inside a script, keep-alive pings, and
  * the commands of `caughtUp` and `bytes`.
  */
-const noCallForMessage = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|echo|keys|memory)"/i;
+const uncountedCommand = /^\S+ \[\d+ lua\]|^\S+ \[[^\]]+\] "(ping|echo|keys|memory)"/i;
 
 const marker = 'end-of-round';
 
@@ -94,7 +94,7 @@ async function startMonitoredRedis() {
   let onMarker = () => {};
   await monitor.monitor((line) => {
     if (line.endsWith(`"${marker}"`)) onMarker();
-    if (!noCallForMessage.test(line) && !statistics.test(line)) calls += 1;
+    if (!uncountedCommand.test(line) && !statistics.test(line)) calls += 1;
   });
   return {
     url,

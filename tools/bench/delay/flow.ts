@@ -35,13 +35,13 @@ const perRequest = 100;
 const paced = 2_000;
 const pacePerSecond = 200;
 /** The batch size of a publisher's client at 200 messages per second, with batches of 10 ms. */
-const perPace = 2;
+const pacedBatchSize = 2;
 
 /**
  * A function's server accepts 511 new connections at once. Further pushes wait for seconds, until
  * TCP retries the connection.
  */
-const mostPushed = 400;
+const maxPushesInFlight = 400;
 
 /** Each poll costs as much as two messages. */
 const pollMs = 20;
@@ -105,7 +105,7 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     );
     const startMs = performance.now();
     for (const request of requests) {
-      await untilBacklog((left) => left + perRequest <= mostPushed);
+      await untilBacklog((left) => left + perRequest <= maxPushesInFlight);
       await publish(side, request);
     }
     await untilBacklog((left) => left === 0);
@@ -127,9 +127,9 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     const startMs = performance.now();
     const published: Promise<unknown>[] = [];
     const busy = passed(delayMs).then(busySince);
-    for (let sent = 0; sent < paced; sent += perPace) {
+    for (let sent = 0; sent < paced; sent += pacedBatchSize) {
       await passed(Math.max(startMs + (sent * 1_000) / pacePerSecond - performance.now(), 0));
-      published.push(publish(side, Array.from({ length: perPace }, nextMessage)));
+      published.push(publish(side, Array.from({ length: pacedBatchSize }, nextMessage)));
     }
     busyShares[side].push((await busy)());
     await Promise.all(published);

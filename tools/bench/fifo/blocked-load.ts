@@ -18,7 +18,7 @@ const streamCount = 16;
 const messagesEach = 40;
 const messageEveryMs = 8;
 /** Warm-up messages per stream, which initialize the client, its connections and the cursors. */
-const warmUpEach = 5;
+const warmUpPerStream = 5;
 
 export function openBlockedLoad(addresses: Addresses): BlockedLoad {
   const [db, pubsub] = [firestoreAt(addresses.firestore), pubsubAt(addresses.pubsub)];
@@ -42,7 +42,8 @@ export function openBlockedLoad(addresses: Addresses): BlockedLoad {
         return;
       }
       const sentAtMs = publishedAtMs.get(attributes['ptk-key'] ?? '') ?? Number.NaN;
-      if (Number(attributes.sequence) > warmUpEach) latencies.push(performance.now() - sentAtMs);
+      if (Number(attributes.sequence) > warmUpPerStream)
+        latencies.push(performance.now() - sentAtMs);
       left -= 1;
       if (left === 0) resolve();
     };

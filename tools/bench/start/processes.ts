@@ -33,7 +33,7 @@ const environment = (own: Environment) => ({
 });
 
 /** Code that prints the elapsed time and CPU time of its process, without loading `console`. */
-const tell = `const { user, system } = process.cpuUsage();
+const printUsageCode = `const { user, system } = process.cpuUsage();
 process.getBuiltinModule('node:fs').writeSync(1, JSON.stringify({ ms: performance.now(), cpuMs: (user + system) / 1_000 }) + '\\n');`;
 
 /** Node's arguments and the variables of a server that listens at `PORT`. */
@@ -69,14 +69,14 @@ export async function startServer(
   { path, headers, body, status }: Call,
 ): Promise<Server> {
   const port = await freePort();
-  const onSignal = `data:text/javascript,${encodeURIComponent(`process.on('SIGUSR2', () => {${tell}});`)}`;
+  const onSignal = `data:text/javascript,${encodeURIComponent(`process.on('SIGUSR2', () => {${printUsageCode}});`)}`;
   const options = {
     cwd: root,
     env: environment({ PORT: String(port), ...env }),
     stdio: outputOnly,
   };
   const child = spawn(process.execPath, ['--import', onSignal, ...args], options);
-  const [told, ended] = [tellings(child), once(child, 'close')];
+  const [told, ended] = [usageReaderOf(child), once(child, 'close')];
   const stop = async (signal: NodeJS.Signals = 'SIGKILL') => {
     child.kill(signal);
     await ended;
@@ -121,7 +121,7 @@ function isListening(port: number): Promise<boolean> {
 }
 
 /** Reads the output of a process. The returned function waits for the next usage report. */
-function tellings(child: ChildProcessByStdio<null, Readable, null>): () => Promise<Start> {
+function usageReaderOf(child: ChildProcessByStdio<null, Readable, null>): () => Promise<Start> {
   const failure = Promise.withResolvers<never>();
   failure.promise.catch(() => {});
   let next = Promise.withResolvers<Start>();

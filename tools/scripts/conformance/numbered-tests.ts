@@ -51,9 +51,9 @@ export function callsIn(text: string): readonly Call[] {
       const [number, , , exception] =
         typeof first?.value === 'number' ? [first, ...others] : others;
       const literals = (expression: SyntaxNode | undefined) =>
-        meantBy(expression, nodes).filter(({ type }) => type === 'Literal');
+        referencedNodes(expression, nodes).filter(({ type }) => type === 'Literal');
       const reasons = (key: string) =>
-        meantBy(exception, nodes)
+        referencedNodes(exception, nodes)
           .filter((property) => property.type === 'Property' && nameOf(property.key) === key)
           .flatMap((property) =>
             literals(property.value as SyntaxNode).map(({ value }) => String(value)),
@@ -76,7 +76,7 @@ export function callsIn(text: string): readonly Call[] {
  * The syntax nodes of an expression, and of the values that its names refer to in the file, through
  * a `const` or the rows of a table of test cases.
  */
-function meantBy(
+function referencedNodes(
   expression: SyntaxNode | undefined,
   nodes: readonly SyntaxNode[],
   seen = new Set<string>(),
@@ -98,5 +98,5 @@ function meantBy(
       return type === 'Property' && nameOf(key) === name ? [value as SyntaxNode] : [];
     });
   });
-  return [...inside, ...bound.flatMap((value) => meantBy(value, nodes, seen))];
+  return [...inside, ...bound.flatMap((value) => referencedNodes(value, nodes, seen))];
 }

@@ -53,7 +53,7 @@ const coded = (code: number, text: string) =>
   Object.assign(new Error(`${code}: ${text}`), { code });
 const codes = { notFound: 5, alreadyExists: 6, failedPrecondition: 9, aborted: 10 } as const;
 /** The placeholder for the commit time in a write. */
-const ofCommit = Symbol('the instant of the commit');
+const commitTimePlaceholder = Symbol('the instant of the commit');
 
 /** The simulated Firestore's data: documents, each with the time of its last change. */
 export type Documents = {
@@ -184,7 +184,7 @@ const isPlain = (value: unknown): value is Fields =>
 
 /** A value in its stored form: a copy, with timestamps in place of dates. */
 function stored(value: unknown, at: Instant): unknown {
-  if (value === ofCommit) return at;
+  if (value === commitTimePlaceholder) return at;
   if (value instanceof Date) return Instant.of(value.getTime() * 1_000);
   if (Array.isArray(value)) return value.map((one) => stored(one, at));
   if (!isPlain(value)) return value;
@@ -458,7 +458,7 @@ export function documentsClient(
   };
 
   class Client {
-    static readonly FieldValue = { serverTimestamp: () => ofCommit };
+    static readonly FieldValue = { serverTimestamp: () => commitTimePlaceholder };
     /**
      * `withWorkarounds` changes only a client that has a pool, and `afterCommit` depends on that
      * change.

@@ -275,7 +275,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check({ runs, released, failovers, plan: { setup } }) {
       // After Redis has lost a record, the fencing token restarts from the worker's clock, which
       // may be a minute behind. In 0.1.0, it restarts from 1.
-      const isAnew = (fence: number) =>
+      const isRestartedFence = (fence: number) =>
         setup.store === 'redis' &&
         failovers.length > 0 &&
         (released.length > 0 || fence >= (startMs - minute) * 1_000);
@@ -316,7 +316,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         ({ key, fence = 0, before, isExcused }) =>
           fence <= before &&
           !isExcused &&
-          !isAnew(fence) &&
+          !isRestartedFence(fence) &&
           !isOfReleased(fence) &&
           `${key} ran with the fence ${fence} after ${before}`,
       );

@@ -12,9 +12,9 @@ import { type Command, minute } from './plan.ts';
 import type { World } from './run.ts';
 
 /** The probability that a command is interrupted halfway, while faults are active. */
-const brokenOff = 0.2;
+const interruptionChance = 0.2;
 /** The probability that a command goes through `toolkit.streams`, if billing runs in the app. */
-const throughApp = 0.4;
+const throughAppChance = 0.4;
 const lookEveryMs = 3 * minute;
 
 /**
@@ -49,7 +49,7 @@ function terminalOf(
         machine.kill();
         resolve(answer);
       };
-      if (isTroubled() && dice.strikes('broken off', brokenOff))
+      if (isTroubled() && dice.strikes('broken off', interruptionChance))
         time.at(time.nowMs() + dice.below(takesMs), () => {
           if (machine.isAlive()) tell(() => `${machine.name} is killed`);
           end();
@@ -82,7 +82,7 @@ async function giveCommands(world: World): Promise<void> {
   const terminal = terminalOf(world, 'command');
   const dice = world.diceOf('route of commands');
   const give = async (words: string, call: (commands: Changes) => Promise<CommandOutcome>) => {
-    const isInApp = plan.setup.billedBy === 'connect' && dice.isBelow(throughApp);
+    const isInApp = plan.setup.billedBy === 'connect' && dice.isBelow(throughAppChance);
     const running = isInApp ? programs.filter(({ machine }) => machine.isRunning()) : [];
     const app = running[dice.below(running.length)];
     tell(() => `an operator says${app ? ` to ${app.machine.name}` : ''}: fifo ${words}`);

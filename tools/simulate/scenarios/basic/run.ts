@@ -56,12 +56,12 @@ export type World = Stage & {
 /** Work that is unfinished after this time is stuck. */
 const longestMs = 300 * minute;
 /** A Redis failover loses the writes of this period. */
-const forgottenMs = 1_000;
+const failoverLossMs = 1_000;
 /**
  * A stream that has stalled for this many minutes without faults must have been reported. The time
  * covers the gap timeout, clock skew and the next check.
  */
-const toldAfterMinutes = 10;
+const reportedWithinMinutes = 10;
 /**
  * After this time, an operator restarts a process of an earlier version whose handler hangs in a
  * stream.
@@ -328,9 +328,9 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     if (kind === 'outage') {
       stage.beginOutage(forMs);
     } else if (kind === 'failover') {
-      tell(() => `Redis fails over, and forgets the last ${forgottenMs} ms`);
+      tell(() => `Redis fails over, and forgets the last ${failoverLossMs} ms`);
       seen.failovers.push(sinceMs());
-      redis.forget(time.nowMs() - forgottenMs);
+      redis.forget(time.nowMs() - failoverLossMs);
     } else if (machine?.isAlive() && kind === 'freeze') {
       machine.freeze(time.nowMs() + forMs);
     } else if (machine?.isAlive()) {
@@ -378,7 +378,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         const minutes = (before.get(name) ?? 0) + 1;
         standing.set(name, minutes);
         const isReported = (reportedAtMs.get(stream) ?? 0) > sinceMs() - minutes * minute;
-        if (minutes === toldAfterMinutes) seen.standstills.push({ stream, report, isReported });
+        if (minutes === reportedWithinMinutes)
+          seen.standstills.push({ stream, report, isReported });
       };
       count('logged', `${round} ${last}`, seen.loggedAtMs);
       // The command waits for the default gap timeout of five minutes. The timeout restarts when a

@@ -13,7 +13,7 @@ import { type Outcome, replyIdOf } from './outcome.ts';
 /** The queue may dispatch a task this late if it was created in the first minutes. */
 const lateTaskMs = minute;
 /** The transit time from the broker to the front end. */
-const wayMs = 10;
+const transitMs = 10;
 
 /**
  * The outcome as the checks of `retries` need it: a dead letter's history ends when an operator
@@ -40,7 +40,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   );
   // The deadline of a push is not extended, so a slow push causes a duplicate.
   const hasCopies = outcome.requests.some(
-    ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + wayMs >= plan.setup.leaseMs,
+    ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + transitMs >= plan.setup.leaseMs,
   );
   const broker = { ...plan.broker, ...(hasCopies && { duplicate: 1 }) };
   return { ...outcome, plan: { ...plan, broker }, letters, runs, effects, wakeDelayMs };
