@@ -13,11 +13,14 @@ const looks = new Map<string, Action>(
 
 const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
 
-/** Whether the sender of a form may run its action. Every reader may run a look. */
+/** Whether the caller may run the form's action. Actions in `looks` need only read access. */
 export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
-/** Most actions change only a record that they have read. These actions accept any name. */
+/**
+ * Whether the database knows the subscription or stream that the form names. Only actions that
+ * accept any name are checked; most actions change only a record that they have read.
+ */
 async function hasSubject({ operator }: View, form: URLSearchParams): Promise<boolean> {
   const field = (name: string) => form.get(name) ?? '';
   if (['letters.import', 'letters.redrive'].includes(actionIn(form)))

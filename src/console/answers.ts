@@ -3,23 +3,25 @@ import { lazy } from '../shared/core/lazy.ts';
 import type { Clock } from '../shared/core/ports.ts';
 import type { PageReader, PageReports, Report } from './reads/page-reports.ts';
 
-/** Viewers of a page refresh it at the same time, and share what was read for one of them. */
+/** How long a report is cached. Viewers who refresh a page at the same time share one read. */
 const sharedMs = 5_000;
-/** After an action somebody waits for what it has set in motion. */
+/**
+ * For this long after an action, reports are cached only briefly, so that its effect shows soon.
+ */
 const movingMs = 30_000;
 const sharedWhileMovingMs = 500;
 
 type Shared = { readonly untilMs: number; readonly answer: Promise<ReadResult> };
 
-/** What was read within the last seconds, for all viewers of a console. */
+/** A short-lived cache of reports, shared by all viewers of a console. */
 export type Answers<Of extends Record<keyof Of, Report> = PageReports> = {
-  /** @param onAnswer hears of each answer; one that was read for somebody else cost nothing */
+  /** @param onAnswer called with each report; a report from the cache counts as zero reads */
   reader(onAnswer: (answer: ReadResult) => void): PageReader<Of>;
-  /** After an action everything is read anew. */
+  /** Clears the cache. Called after an action. */
   forget(): void;
 };
 
-/** @param isFree an emulator bills no reads, so that each viewer has its own */
+/** @param isFree disables the cache; set for an emulator, which bills no reads */
 export function createAnswers<Of extends Record<keyof Of, Report>>(
   openReports: () => Promise<ReadResult & { readonly reports: Of }>,
   clock: Pick<Clock, 'monotonicMs'>,
@@ -29,8 +31,9 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
   let movingUntilMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * The answer that another viewer has just got, at no cost, or else a new one. A shared answer keeps
-   * its `reads`, so that a page divides its limit in the same way for every viewer.
+   * Returns a report from the cache, or else reads the report. A cached report costs nothing but
+   * keeps its `reads` field, so that a page divides its read budget in the same way for every
+   * viewer.
    */
   async function shared<A extends ReadResult>(
     asked: string,
@@ -45,7 +48,7 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
     if (!there && !isFree) {
       const forMs = nowMs < movingUntilMs ? sharedWhileMovingMs : sharedMs;
       known.set(asked, { untilMs: nowMs + forMs, answer });
-      // A store that was unavailable may answer the next viewer.
+      // A failure is not cached, because the store may be available again for the next viewer.
       answer.catch(() => known.delete(asked));
     }
     const result = await answer;
@@ -56,7 +59,7 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
   return {
     reader(onAnswer) {
       const opened = lazy(() => shared('', openReports, onAnswer));
-      // The menu and the page may ask for the same.
+      // A cache for this request, because the menu and the page may ask for the same report.
       const own = new Map<string, Promise<ReadResult>>();
       return (name, ...given) => {
         const asked = JSON.stringify([name, ...given]);

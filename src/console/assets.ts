@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs';
 
 type Asset = { readonly type: string; readonly body: string };
 
-/** Without indentation and comment lines. */
+/** Strips indentation and comment lines from a script. */
 const compact = (script: string): string => script.replace(/^\s*(\/\/.*\n\s*)*/gm, '');
 
-/** What each page loads. The build writes the files into this module. */
+/** The static files that every page loads. The build inlines their contents into this module. */
 export const assets: Readonly<Record<string, Asset>> = {
   'look.css': {
     type: 'text/css',

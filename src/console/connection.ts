@@ -15,13 +15,14 @@ export type ConnectionParts = {
   readonly log: Log;
   /** An emulator in this process. */
   readonly emulator?: Emulator | undefined;
-  /** In place of the database that variables and flags name. */
+  /** Overrides the database that variables and flags select. */
   readonly database?: Database<unknown> | undefined;
   readonly databaseFlags?: DatabaseFlags | undefined;
 };
 
 /**
- * Opens a runtime on the project, or on its emulators, by the variables of the deployables.
+ * Opens a runtime on the project or its emulators. Reads the same environment variables as the
+ * deployables.
  * @throws INVALID_SETTINGS
  */
 export async function openConnection({
@@ -48,7 +49,7 @@ export async function openConnection({
   };
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
-  // The next request opens another one.
+  // Close the runtime after a failure, because the next request opens a new runtime.
   return connectionOf(runtime, { environment, database, log, emulator }, isFallback).catch(
     async (error: unknown) => {
       await runtime.close().catch(() => {});
@@ -96,8 +97,8 @@ async function connectionOf(
 }
 
 /**
- * What creates a task or asks its queue reads the registry again, because services may register
- * while the console is open.
+ * The operations on delayed messages. Operations that create a task or query a queue read the
+ * registry again, because services may register while the console is open.
  */
 async function delaysOf({
   delays: { commands, entries },

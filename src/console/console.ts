@@ -63,7 +63,7 @@ export function consoleHandler(given: ConsoleOptions = {}): RequestListener {
   return listenerOf(checkedOptions('consoleHandler', given, shape));
 }
 
-/** For `pubsub-toolkit console`, which also has flags. */
+/** Like `consoleHandler`, but also takes the database flags of `pubsub-toolkit console`. */
 export function listenerOf(
   options: ConsoleOptions & { readonly databaseFlags?: DatabaseFlags },
 ): RequestListener {
@@ -84,7 +84,7 @@ export function listenerOf(
       databaseFlags,
       log,
     });
-  // An app does not wait at its start for what only the console needs.
+  // The handler is loaded on the first request, so that the console does not slow an app's start.
   let handler: Promise<RequestListener> | undefined;
   return (request, response) => {
     handler ??= import('./handler.ts').then(({ createHandler }) =>

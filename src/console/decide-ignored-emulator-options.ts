@@ -3,7 +3,7 @@ import { didYouMean } from '../shared/core/nearest-name.ts';
 
 type Group = 'ports' | 'faults' | 'pubsub' | 'firestore' | 'tasks';
 
-/** The members of each nested option, with their values if those are a fixed list. */
+/** The members of each nested option, with their allowed values if those are a fixed list. */
 const groups: {
   readonly [Name in Group]: Readonly<
     Record<keyof NonNullable<EmulatorOptions[Name]>, readonly string[] | undefined>

@@ -4,15 +4,15 @@ import { databasesOf } from '../runtime/local/emulator-databases.ts';
 import { consoleHandler } from './console.ts';
 import { projectsOf } from './pages/emulator-names.ts';
 
-/** The project of programs that name none. */
+/** The project that is used if GOOGLE_CLOUD_PROJECT is not set. */
 const defaultProject = 'local';
 
 /**
- * The console on the ports of an emulator, below `/console/`. An emulator takes any project: the
- * console is about the one that `GOOGLE_CLOUD_PROJECT` names or, where that has no topic, the first
- * that has; below `/console/@PROJECT/` about that one.
+ * Serves the console on an emulator's ports, under `/console/`. An emulator accepts any project.
+ * The console shows the project in `GOOGLE_CLOUD_PROJECT` or, if that project has no topic, the
+ * first project with a topic. `/console/@PROJECT/` selects a project explicitly.
  *
- * @param hosts names by which browsers reach the emulator, beside those of loopback
+ * @param hosts the allowed host names, in addition to loopback names
  */
 export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): RequestListener {
   const consoles = new Map<
@@ -33,14 +33,14 @@ export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): R
         ? known.listener
         : consoleHandler({ emulator, hosts, environment, database });
     consoles.set(project, { database, listener });
-    // As Express tells a listener where it is mounted.
+    // Set both URLs as Express does, so that the listener can find its mount path.
     request.originalUrl = url;
     request.url = rest.startsWith('/') ? rest : `/${rest}`;
     listener(request, response);
   };
 }
 
-/** `undefined` for what is no name of a project. */
+/** The project id in a URL segment, or `undefined` if the segment is not a valid project id. */
 function nameIn(segment = ''): string | undefined {
   const name = segment.replace(/%3a/i, ':');
   return /^[\w.:-]+$/.test(name) ? name : undefined;

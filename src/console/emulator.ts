@@ -14,8 +14,8 @@ import { ignoredOptionWarningsOf } from './decide-ignored-emulator-options.ts';
  * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says
  * otherwise.
  *
- * @throws Error that names a port in use, a data folder that cannot be used, or a fault rule, a
- * host or a URL that is wrong
+ * @throws Error if a port is in use, the data folder cannot be used, or a fault rule, host or URL
+ *   is invalid; the message names the cause
  */
 export function startEmulator<T extends Time = Time>(
   options: EmulatorOptions & { time?: T } = {},

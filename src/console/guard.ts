@@ -12,14 +12,14 @@ export type Caller = { readonly access: Access; readonly name?: string | undefin
 type Asked = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
 
 /**
- * Why a request is refused, whoever sent it; `undefined` where it came from a page of this console,
- * or by a link or a bookmark.
+ * Returns why a request is refused, regardless of the user. Returns `undefined` for a request from
+ * a page of this console, a link or a bookmark.
  *
- * Any page that an operator visits can send requests to loopback. It gives itself away by what
- * browsers add and no page can change: the `Host`, where it had its own name point here, and where
- * the request comes from.
+ * Any site that an operator visits can send requests to loopback. Such requests are recognised by
+ * headers that a page cannot change: `Host` reveals DNS rebinding, and `Sec-Fetch-Site` or `Origin`
+ * reveals a cross-site request.
  *
- * @param hosts names of this console, beside those of loopback; in lower case
+ * @param hosts the allowed host names in lower case, in addition to loopback names
  */
 export function refusalOf(
   { method = 'GET', headers }: Asked,
@@ -34,8 +34,8 @@ export function refusalOf(
       ? 'cross-site requests are not allowed; open the console directly'
       : undefined;
   }
-  // Behind a proxy that changes the host, `Origin` and `Host` differ for its own pages too, so that
-  // the browser's word comes first.
+  // `Sec-Fetch-Site` takes precedence: behind a proxy that rewrites the host, `Origin` and `Host`
+  // differ even for the console's own pages.
   const isOwn =
     site === undefined
       ? origin !== undefined && hostOf(origin) === host.toLowerCase()

@@ -13,19 +13,19 @@ import { decodedFields } from './view/fields.ts';
 import type { Connection, Cost, View } from './view/view.ts';
 
 export type HandlerParts = {
-  /** Called with the first page: Google's clients take a while to load. */
+  /** Opens the connection. Called for the first page, because Google's clients are slow to load. */
   readonly open: () => Promise<Connection>;
   readonly log: Log;
   /**
-   * Who asks, and what they may do; by default everybody may act on an emulator, and read a
-   * project. Where it throws, nobody may anything.
+   * Returns the user and permissions for a request. By default, everyone has `act` on an emulator
+   * and `read` on Google Cloud. If the function throws, access is denied.
    */
   readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
-  /** Names by which browsers reach the console, beside those of loopback. */
+  /** The allowed host names, in addition to loopback names. */
   readonly hosts?: readonly string[] | undefined;
   /** Set to `false` to hide bodies, attributes, results and error details. Defaults to `true`. */
   readonly payloads?: boolean | undefined;
-  /** What is shown of a message or result. */
+  /** Removes sensitive data before a message or result is shown. */
   readonly redact?: ((body: Body) => Body) | undefined;
 };
 
@@ -36,8 +36,8 @@ const plain = (status: number, text: string, headers = {}): Reply => ({
 });
 
 /**
- * The pages of a console, wherever they are mounted: each is one segment behind the address of the
- * handler.
+ * Serves the console's pages under any mount path. Each page is one path segment below the mount
+ * path.
  */
 export function createHandler({
   open,
@@ -62,7 +62,7 @@ export function createHandler({
       };
     });
     opened.catch(() => {
-      // The next request tries again.
+      // Forget the failed connection, so that the next request tries again.
       opened = undefined;
     });
     return opened;
@@ -114,7 +114,7 @@ export function createHandler({
   ): Promise<Reply> => {
     const { method = 'GET', url = '/', originalUrl = url } = request;
     const [path = '', search = ''] = url.replace(/^\//, '').split(/\?(.*)/s);
-    // A health check comes by any name, and without a login.
+    // A health check may use any host name, and needs no login.
     if (path === 'health') return plain(200, 'Ok');
     if (!['GET', 'HEAD', 'POST'].includes(method))
       return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
@@ -134,8 +134,8 @@ export function createHandler({
     }
     if (Object.hasOwn(assets, path))
       return { status: 200, ...assets[path], headers: { 'cache-control': 'no-cache' } };
-    // Express cuts off where it is mounted. Without the slash behind that, a relative link leads
-    // elsewhere.
+    // Express strips the mount path from `url`. Relative links need a slash after the mount path,
+    // so redirect if the slash is missing.
     const [mounted = ''] = originalUrl.split('?');
     if (path === '' && !mounted.endsWith('/'))
       return {
@@ -196,13 +196,13 @@ function send(
   response.writeHead(status, { ...everyHeader, ...own }).end(method === 'HEAD' ? undefined : body);
 }
 
-/** No form of ours comes near it. */
+/** The size limit of a posted form. The console's own forms are far smaller. */
 const formBytes = 64 * 1024;
 
 async function formOf(request: IncomingMessage): Promise<URLSearchParams | BodyRefusal> {
   const { body } = request as { readonly body?: unknown };
-  // An app that has read the body keeps its fields there; Express also puts an empty object there
-  // where nobody has read anything.
+  // If the app has already parsed the body, the fields are in `request.body`. Test the stream and
+  // not `body`, because Express also sets an empty `body` on a request that was not read.
   if (request.readableEnded) {
     const fields = Object.entries(Object(body)).map(([name, value]) => [name, String(value)]);
     return new URLSearchParams(Object.fromEntries(fields));

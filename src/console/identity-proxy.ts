@@ -1,22 +1,22 @@
 import type { IncomingMessage } from 'node:http';
 import type { Access, Caller } from './guard.ts';
 
-/** Public keys by their ids, as PEM. */
+/** Public keys in PEM format, by key id. */
 export type Keys = Readonly<Record<string, string>>;
 
 export type IdentityProxyParts = {
-  /** Whom the assertion must be for, as `/projects/NUMBER/global/backendServices/ID`. */
+  /** The assertion's required audience, such as `/projects/NUMBER/global/backendServices/ID`. */
   readonly audience: string;
-  /** What those may do whom the proxy lets through. */
+  /** The permissions of every user whom the proxy admits. */
   readonly access: Access;
-  /** Google's own by default. */
+  /** Fetches the public keys. Defaults to Google's keys for Identity-Aware Proxy. */
   readonly keys?: () => Promise<Keys>;
 };
 
 /**
- * Knows callers by the assertion that Identity-Aware Proxy signs for each request. The header that
- * only names a user is not looked at: whoever gets past the proxy can write it.
- * @returns a function that throws what is wrong with an assertion
+ * Identifies callers by the assertion that Identity-Aware Proxy signs for each request. The
+ * unsigned user header is ignored, because anyone who bypasses the proxy can forge that header.
+ * @returns a function that resolves to the caller, and rejects if the assertion is invalid
  */
 export function identityProxy({
   audience,

@@ -6,17 +6,17 @@ import type { ActionResult, Badge, Cost, Place, Section, View } from './view/vie
 export type Frame = {
   readonly view: View;
   readonly title: string;
-  /** The path of the page that the menu marks. */
+  /** The path of the page that the menu highlights. */
   readonly current: string;
   readonly menu: readonly Section[];
-  /** `undefined` if they could not be read. */
+  /** The counts in the menu; `undefined` if they could not be read. */
   readonly badges: Badges | undefined;
   readonly mayBeWrongDatabase: boolean;
   readonly outcome: ActionResult | undefined;
   readonly cost: Cost;
 };
 
-/** A whole page: where it looks, the menu, what an action did, and the page itself. */
+/** Wraps a page's content in the layout: the project bar, the menu and the result of an action. */
 export function framed(
   { view, title, current, menu, badges, mayBeWrongDatabase, outcome, cost }: Frame,
   main: Html,
@@ -69,7 +69,10 @@ const lacksIndex = html`<p class="notice">This page is incomplete: a database in
 
 const unusedFirestore = html`<p class="notice">This console reads Firestore, where no service has registered. If your service uses Postgres, run <code>npx pubsub-toolkit console</code> with the service’s <code>DATABASE_URL</code> and other variables.</p>`;
 
-/** Where a template holds this tag whole, the build would call a package that is not installed. */
+/**
+ * The closing script tag, in two parts. If a template contained the whole tag, the build's output
+ * would call a package that is not installed.
+ */
 const scriptEnd = html`<${'/script'}>`;
 
 function bar({ kind, project, database, prefix }: Place): Html {

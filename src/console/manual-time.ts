@@ -19,7 +19,7 @@ const startRule =
 
 function startMsOf(start: unknown): number {
   if (typeof start === 'string') return parsedStartMs(start);
-  // Unlike `instanceof`, this also finds a `Date` of a test runner's sandbox.
+  // Unlike `instanceof`, this test also recognises a `Date` from a test runner's sandbox.
   const isDate = Object.prototype.toString.call(start) === '[object Date]';
   const startMs = isDate ? Number(start) : addedMsOf(start);
   checkValue(
@@ -33,7 +33,7 @@ function startMsOf(start: unknown): number {
 
 function parsedStartMs(text: string): number {
   try {
-    // The parser of due times reads every time before 1970 as 0.
+    // `pastTimestampOf` returns 0 for every time before 1970, so `Date.parse` handles those times.
     return pastTimestampOf(text, 'the start') || Date.parse(text) || 0;
   } catch (error) {
     throw invalid(`manualTime: ${textOf(error)}`);

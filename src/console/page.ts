@@ -5,7 +5,7 @@ import { sections } from './sections.ts';
 import { type Html, html, link } from './view/html.ts';
 import type { ActionResult, Cost, Section, View } from './view/view.ts';
 
-/** What a request is answered with. */
+/** An HTTP response of the console. */
 export type Reply = {
   readonly status: number;
   readonly type?: string;
@@ -15,21 +15,21 @@ export type Reply = {
 
 export type AskedPage = {
   readonly view: View;
-  /** Of its section. */
+  /** The `path` of the requested `Section`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** Of the action that was asked for with the page. */
+  /** The result of the action that was posted with this request, if any. */
   readonly outcome: ActionResult | undefined;
   readonly cost: Cost;
 };
 
-/** A whole page, or the reason why it failed. */
+/** Renders the requested page, or an error page that says why rendering failed. */
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
   if (outcome?.location !== undefined)
     return { status: 303, headers: { location: outcome.location } };
-  // A page that does not need the store works without it.
+  // Ignore failures here, so that a page that does not need the store works during an outage.
   const badges = view.read('badges').catch(() => undefined);
   const mayBeWrongDatabase = isUnusedDefault(view).catch(() => false);
   const reply = async (status: number, main: Html): Promise<Reply> => {

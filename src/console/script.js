@@ -1,8 +1,8 @@
-// Refreshes the regions marked with data-live, shows local time, and copies ids. Every page works
-// without it.
+// Refreshes the regions marked with data-live, shows local time, and copies ids. Every page also
+// works without this script.
 {
   const { body } = document;
-  // An emulator bills no reads.
+  // Refresh more often on an emulator, which bills no reads.
   const pauseMs = body.className === 'emulator' ? 2000 : 5000;
   const kept = { zone: 'local', refresh: 'on', ...JSON.parse(localStorage.getItem('ptk') ?? '{}') };
   const all = (root, selector) => [...root.querySelectorAll(selector)];
@@ -19,10 +19,10 @@
     }
   };
 
-  // Not `node.id`: in a form, a field named "id" hides it.
+  // `node.id` would be wrong for a form, because a field named "id" shadows that property.
   const idOf = (node) => node.getAttribute?.('id');
-  // A link or a form with another target is another element, so a refresh never changes what a
-  // control does. The field "form" is only a nonce.
+  // A node's identity across refreshes. A link or form with a new target counts as a new element,
+  // so a refresh never changes what a control does. The field "form" is a nonce, and is ignored.
   const keyOf = (node) =>
     JSON.stringify([
       node.nodeName,
@@ -64,8 +64,8 @@
   };
 
   const controlsIn = (root) => all(root, 'a,button,summary,input');
-  // Tries the update on a copy of the page: would it move or remove a control that has the pointer
-  // or the focus?
+  // Whether the update would move or remove a control that has the pointer or the focus. The update
+  // is tried on a copy of the page.
   const disturbs = (page) => {
     const controls = controlsIn(body);
     const used = controls.filter((control) =>
@@ -92,7 +92,7 @@
   };
 
   let timer;
-  // After an action, its effect is expected soon.
+  // After an action, the next ten refreshes come sooner, to show the action's effect.
   let soon = all(body, '.outcome').length * 10;
   let isBusy = false;
   const later = () => {

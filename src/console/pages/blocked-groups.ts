@@ -14,7 +14,7 @@ const labels: Readonly<Record<BulkVerb, string>> = {
   skip: 'Skip their failed messages',
 };
 
-/** The script takes the field `form` for a nonce. */
+/** A button that resumes or skips many streams. `script.js` treats the field `form` as a nonce. */
 export const bulkButton = (
   view: View,
   verb: BulkVerb,
@@ -28,7 +28,7 @@ export const bulkButton = (
     kind,
   );
 
-/** A card for each cause, with the buttons that recover its streams. */
+/** Renders a card for each cause of blocked streams, with the buttons that recover the streams. */
 export function groupCards(view: View, shown: BlockedGroups): Html | undefined {
   const { groups, partial } = shown;
   if (groups.length === 0) return undefined;
@@ -72,7 +72,10 @@ export function blockedCard(
   );
 }
 
-/** Reads every blocked cursor, which is more than a page that refreshes may read. */
+/**
+ * Groups all blocked streams by cause. This is an action because it reads every blocked cursor,
+ * which exceeds the read budget of a page that refreshes.
+ */
 export const countBlocked: Action = async (view) => {
   const { streams, nowMs } = await view.operator.streams.blocked();
   const shown = { groups: groupBlocked(streams), nowMs };

@@ -18,13 +18,13 @@ import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import { wholeNumberIn } from './letters-parts.ts';
 import { withoutInfo } from './stream-actions.ts';
 
-// Resuming or skipping many streams: the question, the job and its page.
+// Resuming or skipping many streams: the confirmation, the background job and its progress page.
 
 type Run = {
   readonly verb: BulkVerb;
   readonly selection: BlockedSelection;
   outcome: BulkOutcome;
-  /** The first few. */
+  /** The first `mostShown` failures. */
   readonly failures: Html[];
 };
 
@@ -86,7 +86,7 @@ const actOnBlocked =
       return { kind: 'nothing', text: `Nothing was changed: ${why}.`, about };
     }
     if (isAsking(form)) return questionOf(plan, form);
-    // A second click may have started it during the listing.
+    // A second click may have started the job while the streams were being listed.
     if (jobs.find(view, id)) return { ...repeated, location };
     const run: Run = { verb, selection, outcome: countsBefore(plan.streams.length), failures: [] };
     await jobs.start(view, id, run, async () => {

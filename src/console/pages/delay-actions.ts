@@ -7,7 +7,7 @@ import { distance, instant, named, topicName } from '../view/parts.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 import { oncePerForm } from './form-once.ts';
 
-/** What became of a message that is no longer pending. */
+/** Describes the outcome of a delayed message that is no longer pending. */
 export function endOf({ state, messageId, isDeadLetter }: Delayed): string {
   if (isDeadLetter) return 'The message became a dead letter.';
   if (state === 'fired') return `The message was published with id ${messageId}.`;
@@ -19,8 +19,8 @@ const changedSince =
 const tooLate = 'Too late: the message has just been published or cancelled.';
 
 /**
- * Changes the message that the form's page showed, and no other that has taken its id. `change`
- * writes only if the generation is still that one.
+ * Changes the delayed message that the page showed, but not a newer message with the same id.
+ * `change` writes only if the generation is unchanged.
  */
 async function changed(
   view: View,
@@ -88,7 +88,10 @@ const reschedule = oncePerForm((view, form) =>
   }),
 );
 
-/** The queue may have been paused since the page was loaded. */
+/**
+ * Explains why the message's queue is stopped, or returns `undefined` if it is not. The queue may
+ * have been paused since the page was loaded.
+ */
 async function whyStopped({ delays, system }: View, id: string): Promise<string | undefined> {
   const stopped = await delays.stoppedQueueOf(id);
   if (!stopped) return undefined;
@@ -116,7 +119,9 @@ const dueNowQuestion = (
     label: 'Due now',
   });
 
-/** `2h` as `PT2H`, the library's notation for a duration; anything else unchanged. */
+/**
+ * Converts a duration such as `2h` to the library's notation, `PT2H`. Other text is only trimmed.
+ */
 export function atOf(text: string): string {
   const [, count, unit = ''] = /^(\d{1,9})\s*(s|m|min|h|d)$/.exec(text.trim()) ?? [];
   if (count === undefined) return text.trim();

@@ -57,7 +57,7 @@ ${filter && isMore ? cut : pager('delayed', query, next)}
 </div>`;
 };
 
-/** The first message of each cause explains the others. */
+/** Renders one panel for each cause of problems, with the diagnosis of its first message. */
 const problemsOf = (view: View, rows: readonly DiagnosedDelay[], nowMs: number): readonly Html[] =>
   rows
     .filter(
@@ -104,10 +104,13 @@ async function lateness(view: View): Promise<Html | false> {
   );
 }
 
-/** Beside the list, the reads of a page allow no higher counts. */
+/** Each bar's count stops here, so that the chart and the list fit into a page's read budget. */
 const mostInBar = 2_000;
 
-/** Counting costs up to 240 reads, which only an emulator does not bill. */
+/**
+ * The chart of due times. Counting costs up to 240 reads, so the chart is shown at once only on an
+ * emulator, and otherwise after a click.
+ */
 const dueTimes = async (view: View): Promise<Html> =>
   view.place.kind === 'emulator'
     ? timeLine(await view.read('dueTimes', mostInBar))
@@ -116,7 +119,7 @@ const dueTimes = async (view: View): Promise<Html> =>
 const barWidth = 50;
 const [tallest, labelHeight] = [64, 13];
 
-/** How many messages are due when. Each bar covers a longer time than the one before it. */
+/** A bar chart of messages by due time. Each bar covers a longer period than the previous bar. */
 function timeLine({
   bars,
   nowMs,
@@ -154,13 +157,13 @@ const showTimes: Action = async (view) => ({
   text: html`<h1>Delayed</h1>${timeLine(await view.read('dueTimes'))}`,
 });
 
-/** One message that is or was delayed. */
+/** The detail page of one message that is or was delayed. */
 async function one(view: View, id: string): Promise<Html> {
   const { found, nowMs } = await view.read('delay', id);
   if (!found)
     return html`<h1>${named(id)}</h1><p class="notice">No delayed message has this id.</p>`;
   const { state, dueAtMs, target, key, recurrence, messageId, diagnosis, body } = found;
-  // What happened after it was published is on the page of its key.
+  // Events after the publish are shown on the message page, under the message's key.
   const status =
     isActive(found) || diagnosis.state === 'dead'
       ? html`<section class="why ${toneOf(diagnosis)}">${diagnosisOf(diagnosis, nowMs)}

@@ -30,7 +30,7 @@ function totals(rows: readonly DuplicatesHour[]) {
 const hours = 24;
 const hourMs = 3_600_000;
 
-/** One bar per hour. */
+/** A chart of duplicates, with one bar per hour. */
 function bars(rows: readonly DuplicatesHour[], nowMs: number): Html {
   const firstMs = (Math.floor(nowMs / hourMs) - hours + 1) * hourMs;
   const heights = Array.from({ length: hours }, () => 0);

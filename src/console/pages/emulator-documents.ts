@@ -7,8 +7,8 @@ import { emulatorOf } from './emulator-time.ts';
 const perPage = 50;
 
 /**
- * `projects/P/databases/D/documents/orders/17` has an even number of segments behind `documents`,
- * and a collection an odd one.
+ * Whether a path names a document. After `projects/P/databases/D/documents`, a document's path has
+ * an even number of segments, and a collection's path an odd number.
  */
 const isDocument = (path: string) => path.split('/').length % 2 === 1;
 
@@ -48,7 +48,7 @@ ${view.showsPayloads && form({ action: 'emulator.document', label: 'Show fields'
 ${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`}`;
 }
 
-/** Fields may hold messages, so they come after a click. */
+/** Shows a document's fields. They may contain message payloads, so they need a click. */
 const showFields: Action = async (view, posted) => {
   const path = posted.get('path') ?? '';
   if (!view.showsPayloads)
@@ -62,10 +62,10 @@ const showFields: Action = async (view, posted) => {
   };
 };
 
-/** What JSON has no form for. */
+/** A `JSON.stringify` replacer that shows bigints and Buffers as text. */
 function shown(_: string, value: unknown): unknown {
   if (typeof value === 'bigint') return String(value);
-  // A Buffer has turned itself into `{ type, data }` by now.
+  // `Buffer.toJSON` runs before the replacer, so a Buffer arrives as `{ type, data }`.
   const { type, data } = Object(value) as { readonly type?: unknown; readonly data?: unknown };
   return type === 'Buffer' && Array.isArray(data)
     ? `${data.length} bytes: ${Buffer.from(data).toString('base64')}`

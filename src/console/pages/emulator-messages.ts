@@ -54,7 +54,7 @@ const eventNames = {
   fault: 'fault',
 } as const;
 
-/** What happened to a message, and where it waits. */
+/** Renders a message's history in the emulator, and where the message is waiting. */
 function life(view: View, messageId: string): Html {
   const { pubsub } = emulatorOf(view);
   const events = pubsub.history(messageId);
@@ -80,7 +80,7 @@ const linkOf = (resource: string, view: View) =>
       )
     : html`<bdi>${shortName(resource, view)}</bdi>`;
 
-/** A message is there as long as a subscription waits for its ack. */
+/** Finds a message by id. The emulator keeps a message only while a subscription awaits its ack. */
 function heldMessage({ pubsub }: Emulator, messageId: string) {
   const after = String(Number(messageId) - 1);
   const firsts = pubsub

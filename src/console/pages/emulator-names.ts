@@ -2,7 +2,7 @@ import type { Emulator } from '../../emulator/server.ts';
 
 import type { View } from '../view/view.ts';
 
-/** The id alone, where it is of the project that the console is about. */
+/** Shortens a resource name to its id if the resource belongs to the console's project. */
 export function shortName(name: string, { place }: Pick<View, 'place'>): string {
   return name.startsWith(`projects/${place.project}/`)
     ? name.slice(name.lastIndexOf('/') + 1)

@@ -8,7 +8,7 @@ import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
 import { oncePerForm } from './form-once.ts';
 
-/** @param topics full names */
+/** @param topics the full names of the topics to offer */
 export function publishForm(view: View, topics: readonly string[]): Html | undefined {
   if (!view.may('emulator.publish') || topics.length === 0) return undefined;
   const options = topics.map(
@@ -33,7 +33,7 @@ ${facts([
 </form></details>`;
 }
 
-/** With these nothing was published, and the message says what to fix. */
+/** Error codes that mean that nothing was published. The error message says what to fix. */
 const harmless: readonly unknown[] = ['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'];
 
 export const publish = oncePerForm(async (view, form) => {
@@ -46,19 +46,19 @@ export const publish = oncePerForm(async (view, form) => {
 });
 
 async function published(view: View, form: URLSearchParams): Promise<ActionResult> {
-  // Throws outside an emulator.
+  // Throws unless the console runs in the emulator's process.
   emulatorOf(view);
   const text = (name: string) => (form.get(name) ?? '').trim();
   const [id, topic, key, due] = [text('form'), text('topic'), text('key'), text('due')];
   const draft = {
-    // A browser sends the lines of a form with CR LF.
+    // Browsers send the line breaks of a form field as CR LF.
     data: (form.get('body') ?? '').replaceAll('\r\n', '\n'),
     attributes: attributesIn(text('attributes')),
     ...(text('orderingKey') && { orderingKey: text('orderingKey') }),
     ...(key && { key }),
   };
   if (due === '') {
-    // Without a key it stays as any program may publish it.
+    // A message without a key gets none of the toolkit's attributes, like a plain Pub/Sub publish.
     const message = key ? stamped(draft, view.system) : { ...draft, data: Buffer.from(draft.data) };
     const [messageId = ''] = await view.publisher.publish(topic, [message]);
     const life = linkTo('emulator-messages', { message: messageId }, messageId);
@@ -77,7 +77,7 @@ async function published(view: View, form: URLSearchParams): Promise<ActionResul
   };
 }
 
-/** `name=value` on each line. @throws MALFORMED_MESSAGE */
+/** Parses attributes from lines of `name=value`. @throws MALFORMED_MESSAGE */
 function attributesIn(text: string): Readonly<Record<string, string>> {
   const lines = text.split(/\r?\n/).filter((line) => line.trim() !== '');
   const attributes = lines.map((line) => {

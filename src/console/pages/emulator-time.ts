@@ -5,7 +5,7 @@ import { type Html, html } from '../view/html.ts';
 import { button, distance, instant, lengthOf } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
-/** @throws Error where the console runs in another process */
+/** @throws Error if the console does not run in the emulator's process */
 export function emulatorOf({ emulator }: View): Emulator {
   if (!emulator) throw new Error('This works only in the console on the emulator’s own port.');
   return emulator;
@@ -16,7 +16,10 @@ const isManual = (emulator: Emulator): emulator is Emulator<ManualTime> =>
 
 const tasksAtOnce = 100;
 
-/** When the next message is due. The first tasks of a long delay only create the next task. */
+/**
+ * When the next delayed message is due. This may be later than the next task, because the first
+ * tasks of a long delay only create further tasks.
+ */
 function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | undefined {
   const nowMs = time.nowMs();
   let next: number | undefined;
@@ -32,7 +35,9 @@ function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | 
   }
 }
 
-/** What time it is in the emulator, and how to move it. */
+/**
+ * Renders the emulator's current time and, with manual time, the buttons that advance the clock.
+ */
 export async function timeOf(view: View): Promise<Html | undefined> {
   const { emulator } = view;
   if (!emulator) return undefined;
@@ -54,7 +59,9 @@ ${next === undefined ? 'No task is due later.' : html`The next task is due ${dis
 
 const steps = [1_000, 60_000, 3_600_000, 86_400_000];
 
-/** The form names the instant to go to, so that a second click goes no further. */
+/**
+ * Advances the emulator's clock. The form names an absolute time, so a second click has no effect.
+ */
 export const moveTime: Action = async (view, form) => {
   const emulator = emulatorOf(view);
   const untilMs = Number(form.get('until') || Number.NaN);

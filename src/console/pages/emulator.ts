@@ -98,7 +98,9 @@ const resetAll: Action = async (view) => {
   return { kind: 'done', text: 'The emulator was reset.' };
 };
 
-/** Firestore deletes expired documents eventually; the emulator does it on request. */
+/**
+ * Deletes expired documents now. Firestore does so eventually, but the emulator only on request.
+ */
 const sweep: Action = async (view) => {
   const swept = await emulatorOf(view).firestore.sweep();
   const hint = swept === 0 ? ' TTL policies come from --firestore-indexes.' : '';

@@ -37,16 +37,23 @@ import {
   withCheckedOperator,
 } from './letters-parts.ts';
 
-/** "Retry all" and "Discard all". */
+/**
+ * The actions "Retry all" and "Discard all" on a group of dead letters, and their progress page.
+ */
 
-/** A group as a page showed it: the store's clock then, and the position of its latest letter. */
+/**
+ * A group of dead letters as a page showed it. `untilMs` is the store's time when the page was
+ * read, and `untilOrderMs` is the sort position of the group's latest dead letter.
+ */
 export type ShownGroup = {
   readonly group: GroupKey;
   readonly cause: string | undefined;
   readonly untilMs: number;
   readonly untilOrderMs: number;
 };
-/** `selected`: the number of dead letters with its cause when it was first started. */
+/**
+ * `selected` is the number of dead letters that had the batch's cause when the batch first started.
+ */
 type Batch = ShownGroup & { readonly id: string; readonly selected?: number | undefined };
 
 const labels: Readonly<Record<DeadLetterAction, string>> = {
@@ -54,7 +61,7 @@ const labels: Readonly<Record<DeadLetterAction, string>> = {
   discard: 'Discard all',
 };
 
-/** The script takes the field `form` for a nonce. */
+/** The form fields that identify a batch. `script.js` treats the field `form` as a nonce. */
 const fieldsOf = ({ id, group, cause, selected, untilMs, untilOrderMs }: Batch) => ({
   form: id,
   group: encodeGroup(group),
@@ -88,7 +95,7 @@ const batchButton = (view: View, verb: DeadLetterAction, batch: Batch, label = l
 export const groupButtons = (view: View, shown: ShownGroup, first?: Html): Html =>
   html`<div class="buttons">${first}${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;
 
-/** How many letters were left, by the reason. */
+/** A job's progress is the number of dead letters that the job left unchanged, by reason. */
 const jobs = createJobs<Map<string, number>>();
 const mostReasons = 5;
 
@@ -188,7 +195,8 @@ export async function batchPage(view: View, query: URLSearchParams): Promise<Htm
   const [verb, batch] = [query.get('run'), batchIn(query)];
   if (verb !== 'retry' && verb !== 'discard') throw malformed('run must be retry or discard');
   const { id, group, selected, untilOrderMs } = batch;
-  // Before the counts: a job that ends while they are read must not make them look final.
+  // Read the job's state before the counts. Otherwise a job that ends during the read would make
+  // outdated counts look final.
   const job = jobs.find(view, id);
   const [isRunning, error] = [job?.isRunning ?? false, job?.error];
   const isOver = job !== undefined && !isRunning && error === undefined;

@@ -11,7 +11,7 @@ import { createJobs } from './letters-jobs.ts';
 import { path } from './letters-parts.ts';
 import { previewLabel } from './letters-preview.ts';
 
-/** Dead letters that exist only on a topic. */
+/** Importing dead letters that exist only on a dead-letter topic into the database. */
 
 const importButton = (view: View, subscription: string): Html | undefined =>
   confirmButton(view, { action: 'letters.import', label: 'Import', fields: { subscription } });
@@ -31,7 +31,7 @@ export const topicNotices = (view: View, checks: readonly TopicCheck[]): readonl
     return html`<section class="notice offer"><span>${text}</span>${fix}</section>`;
   });
 
-/** For any subscription, also one that the console does not find. */
+/** The "On a topic" section. It accepts any subscription, even if the console has not found it. */
 export function topicSection(
   view: View,
   checks: readonly TopicCheck[],
@@ -51,7 +51,9 @@ ${view.may('letters.import') && html`<button name="action" value="letters.import
 }
 
 const jobs = createJobs<ImportResult>();
-/** An operator is watching, and can import again. */
+/**
+ * How long an import waits for messages. Short, because the operator waits and can import again.
+ */
 const waitMs = 3_000;
 
 export const importLetters: Action = async (view, form) => {
@@ -83,7 +85,7 @@ export const importLetters: Action = async (view, form) => {
   };
 };
 
-/** Of the last import that this console started; `undefined` if there was none. */
+/** The status of this console's last import from a subscription; `undefined` if there was none. */
 export function importStatus(
   view: View,
   subscription: string,

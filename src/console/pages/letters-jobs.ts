@@ -4,24 +4,24 @@ import { type Html, html } from '../view/html.ts';
 import type { View } from '../view/view.ts';
 
 /**
- * Work that goes on after its request has been answered. All that matters is in the store, so a job
- * may die with its process, and be started again.
+ * Background work that continues after its request has been answered. All essential state is in the
+ * store, so a job can be started again if its process dies.
  */
 export type Job<Progress> = { isRunning: boolean; progress: Progress; error?: string };
 
 const mostKept = 100;
-/** A short job is over when its page appears. */
+/** How long a request waits for its job, so that a short job is over when its page appears. */
 const patienceMs = 1_500;
 
-/** The jobs of one kind, for each console. */
+/** Tracks the jobs of one kind, separately for each console. */
 export function createJobs<Progress>(subject = 'dead letters') {
   const byRuntime = new WeakMap<object, Map<string, Job<Progress>>>();
   const find = ({ runtime }: View, id: string) => byRuntime.get(runtime)?.get(id);
   return {
     find,
     /**
-     * Starts a job unless it is running, and waits for a moment.
-     * @returns whether it started one
+     * Starts a job unless the job is already running, and waits briefly for its end.
+     * @returns whether a job was started
      */
     async start(
       view: View,
@@ -53,7 +53,7 @@ export function createJobs<Progress>(subject = 'dead letters') {
 }
 
 /**
- * Keeps a page up to date without JavaScript. It must stand outside the regions that the script
- * refreshes.
+ * Reloads a page periodically if JavaScript is off. Place this element outside the regions that
+ * `script.js` refreshes.
  */
 export const reloading: Html = html`<noscript><meta http-equiv="refresh" content="2"></noscript>`;

@@ -35,7 +35,7 @@ import {
   sourceOf,
 } from './letters-parts.ts';
 
-/** The letters of a group, oldest first. */
+/** Lists the dead letters of a group, oldest first. */
 export async function groupPage(view: View, query: URLSearchParams): Promise<Html> {
   const group = decodeGroup(query.get('group') ?? '');
   const cause = causeIn(query);
@@ -63,7 +63,10 @@ ${heading(html`${sourceOf(group)}, ${group.reason}`, allGroups)}
 
 const filters = ['key', 'stream', 'consumer', 'subscription', 'batch'] as const;
 
-/** Letters of any group: all, those of a key, stream or batch, or those that are being retried. */
+/**
+ * Lists dead letters across groups, filtered by key, stream, batch or whether they are being
+ * retried.
+ */
 export async function listPage(view: View, query: URLSearchParams): Promise<Html> {
   const state = query.get('state') ?? 'dead';
   if (state !== 'dead' && state !== 'retrying') throw malformed('state must be dead or retrying');
@@ -83,7 +86,7 @@ ${rowsOf(view, query, list, true)}
 </div>`;
 }
 
-/** It posts to the letter's own page, so the body appears beside its key and error. */
+/** The button posts to the dead letter's own page, so the body appears beside its key and error. */
 const bodyButton = (id: string): Html =>
   html`<form method="post" action="${link(path, { id })}">${hiddenFields({ action: 'message.body', body: letterBodyName(id) })}<button class="quiet">Show body</button></form>`;
 
@@ -123,7 +126,8 @@ function rowsOf(
   const orders = ordersBySubscription(
     rows.map(({ state, outOfOrder }) => (state === 'dead' ? outOfOrder : undefined)),
   );
-  // A replay from the first one on this page may not cover the other pages.
+  // A replay from this page's first dead letter may miss those on other pages, so a partial list
+  // gets only the general warning.
   const isWhole = next === undefined && !query.has('after');
   return html`${orderWarning(...(isWhole ? orders : orders.map(() => ({}))))}${table(
     head,

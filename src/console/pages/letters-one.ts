@@ -46,7 +46,7 @@ import {
   withCheckedOperator,
 } from './letters-parts.ts';
 
-/** One dead letter. */
+/** The page and the actions of a single dead letter. */
 
 /** @throws MALFORMED_MESSAGE */
 function idIn(fields: URLSearchParams): string {
@@ -58,8 +58,8 @@ function idIn(fields: URLSearchParams): string {
 const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry', discard: 'Discard' };
 
 /**
- * In place of the buttons while a run holds the letter. A retry that no service has started can be
- * discarded.
+ * The buttons of a dead letter, or a badge while a run holds its lease. A retry that no service has
+ * started can still be discarded.
  */
 export function letterButtons(
   view: View,
@@ -100,7 +100,10 @@ ${heading(named(letter.key), allGroups, ...(letter.state === 'dead' ? [group] : 
 const closed = ({ key, writtenAtMs }: DeadLetterRow): Html =>
   html`<section class="why plain"><p>This is no longer a dead letter: it was retried or discarded at ${instant(writtenAtMs)}.</p>${linkTo('message', { key }, 'Show the message')}</section>`;
 
-/** The retry of such a dead letter runs nothing. */
+/**
+ * The panel of a dead letter whose message has since been handled. A retry only closes the dead
+ * letter, and runs no handler.
+ */
 function outdated(view: View, { id, rev, key, state }: DeadLetterRow): Html {
   const close = { action: 'letters.retry', label: 'Close', fields: { id, rev } };
   return html`<section class="why plain"><p>${outdatedLetterText}</p><div class="buttons">${state === 'dead' && button(view, close, 'main')}${linkTo('message', { key }, 'Show the message')}</div></section>`;

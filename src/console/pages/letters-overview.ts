@@ -28,14 +28,15 @@ import { importStatus, topicNotices, topicSection } from './letters-import.ts';
 import { reloading } from './letters-jobs.ts';
 import { allGroups, causeOfGroup, heading, path, reasonBadge, sourceOf } from './letters-parts.ts';
 
-/** The totals and the groups, of all subscriptions or of one. */
+/** The totals and groups of dead letters, for all subscriptions or for one subscription. */
 export async function overviewPage(view: View, query: URLSearchParams): Promise<Html> {
   const [subscription, after] = [query.get('subscription') || undefined, query.get('after')];
   const importing = importStatus(view, query.get('import') ?? '');
   const { registry } = await view.read('registered');
   const [found, checks] = await Promise.all([
     view.read('deadLetterGroups', subscription, after === null ? undefined : decodeGroup(after)),
-    // An import would see the letters that a check holds too late.
+    // Skip the topic checks during an import. A check holds the dead letters that it pulls, so the
+    // import would receive them too late.
     importing?.isRunning ? [] : readTopicChecks(view, registry),
   ]);
   const { total, retrying, groups, next, isMore } = found;
@@ -62,7 +63,10 @@ ${isMore && !next && html`<p class="cut">Some dead letters are in none of these 
 ${topicSection(view, checks, subscription)}`;
 }
 
-/** Splits a key that is too large for a page that refreshes. */
+/**
+ * Splits a group of dead letters by cause. This is an action because a large group exceeds the read
+ * budget of a page that refreshes.
+ */
 export const showCauses: Action = async (view, fields) => {
   const group = decodeGroup(fields.get('group') ?? '');
   const search = await view.operator.deadLetters.search();
@@ -88,10 +92,10 @@ function unsplit({ id, count, failure, detail }: DeadLetterGroup): Html {
   return html`<div class="buttons"><b>${why}</b>${splitButton(id)}</div>${(failure || detail !== '') && html`<small>The latest one:</small>`}`;
 }
 
-/** So that a key with many causes hides no other. */
+/** The most causes shown for one `GroupKey`, so that its causes do not crowd out other groups. */
 const mostCausesOfKey = 10;
 
-/** The largest causes of each key, and then a line for each key that has more. */
+/** Cards for the largest causes of each `GroupKey`, then a line for each key with more causes. */
 export function letterCards(view: View, found: DeadLetterGroups): Html {
   const keys = [...Map.groupBy(found.groups, ({ id }) => id).values()];
   const shown = new Set(keys.flatMap((causes) => causes.slice(0, mostCausesOfKey)));
@@ -129,7 +133,7 @@ function card(
     latestOrderMs: untilOrderMs,
     isImported,
   } = group;
-  // The list of a whole key needs no search.
+  // If this is the key's only cause, link to the whole key, whose list needs no search by cause.
   const isOnlyCause = !groups.some((other) => other.id === id && other !== group);
   const list = isOnlyCause ? { group: id } : { group: id, cause, after: group.firstPage };
   return html`

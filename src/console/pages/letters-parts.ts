@@ -17,14 +17,14 @@ import { type Html, html, type Shown } from '../view/html.ts';
 import { count, linkTo, named, plural } from '../view/parts.ts';
 import type { View } from '../view/view.ts';
 
-/** What the dead-letter pages share. */
+/** Helpers that the dead-letter pages share. */
 
 export const path = 'dead-letters';
 
 export const letters = (counted: Count): string =>
   counted.isMore ? `${count(counted)} dead letters` : plural(counted.count, 'dead letter');
 
-/** A page's heading, with the way back. */
+/** A page's heading, with breadcrumbs. */
 export const heading = (title: Shown, ...crumbs: readonly Shown[]): Html => html`
 ${crumbs.length > 0 && html`<p class="crumbs">${crumbs.map((crumb) => html`${crumb} / `)}</p>`}
 <h1>${title}</h1>`;
@@ -44,7 +44,10 @@ export const sourceOf = ({
 export const reasonBadge = (reason: Reason): Html =>
   html`<span class="state dead" title="${reasonSentence(reason)}">${reason}</span>`;
 
-/** The last error; or else the detail, unless that is only for programs. */
+/**
+ * Renders a dead letter's last error, or else its detail text. A machine-readable detail is
+ * omitted.
+ */
 export const causeOf = ({
   reason,
   detail,
@@ -56,7 +59,7 @@ export const causeOf = ({
     ? failureLine(failure)
     : detail !== '' && !evidenceOf(reason, detail) && html`<code class="failure">${detail}</code>`;
 
-/** The error and the detail of a group. */
+/** Renders the error and the detail text that a group of dead letters shares. */
 export const causeOfGroup = ({
   failure,
   detail,
@@ -91,7 +94,7 @@ const risks = new Map<Reason, string>([
   ['abandoned', 'If the interrupted run had its effect, a retry repeats it.'],
 ]);
 
-/** Whether a retry may repeat an effect, so that even one letter needs a confirmation. */
+/** Whether a retry may repeat a side effect, so that even a single retry needs a confirmation. */
 export const isRiskyToRetry = (reason: Reason): boolean => risks.has(reason);
 
 export const consequenceOfRetry = (reason: Reason, isImported: boolean): string =>
@@ -113,8 +116,8 @@ export function wholeNumberIn(fields: URLSearchParams, name: string): number {
 }
 
 /**
- * Redis must pass its checks before records are changed in it. The console's own runtime only reads
- * there, and skips them.
+ * Runs `work` with an operator that may change dedup records. Redis must pass its checks before any
+ * write, and the console's own runtime skips those checks because it only reads from Redis.
  */
 export async function withCheckedOperator<T>(
   { runtime, operator, environment, settings, database, log }: View,

@@ -18,23 +18,25 @@ import type { Action, View } from '../view/view.ts';
 import { reasonBadge, withCheckedOperator } from './letters-parts.ts';
 
 /**
- * Works on a subscription without importing it: for read-only viewers, and where the keys are in
- * Redis alone.
+ * Previews and redrives dead letters directly on their subscription, without an import. This serves
+ * read-only viewers, and deployments that keep their keys only in Redis.
  */
 
 const lettersAtOnce = 50;
 export const previewLabel = `Fetch up to ${lettersAtOnce}`;
 /**
- * The letters of a form are searched for in this many pulls. Pub/Sub may put a nacked letter behind
- * all others.
+ * The most pulls in a search for the dead letters that a form names. Pub/Sub may redeliver a nacked
+ * message after all other messages.
  */
 const mostPulls = 100;
-/** For how long a subscription may send nothing. A letter that was just nacked may take longer. */
+/**
+ * How long to wait for a silent subscription. A dead letter that was just nacked may take longer.
+ */
 const [waitMs, waitAgainMs] = [2_000, 10_000];
 
 /**
- * Ends a search after so many pulls, or once all `ids` have come. With `ids` it returns only those,
- * and nacks the others at the end.
+ * Wraps a subscription so that a search ends after `pulls` pulls, or once all `ids` have arrived.
+ * With `ids`, the wrapper returns only those dead letters, and nacks the others at the end.
  */
 function searched(
   letters: DeadLetterSubscription,
@@ -92,7 +94,7 @@ ${[...groups.values()].sort((a, b) => b.length - a.length).map((group) => groupO
   return { kind: 'done', isPage: true, text, about: { subscription, letters: found.length } };
 };
 
-/** Letters with one reason, source and consumer, which one decision fits. */
+/** Renders dead letters that share a reason, source and consumer, so that one decision fits all. */
 function groupOf(
   view: View,
   subscription: string,
@@ -122,7 +124,9 @@ ${view.may('letters.redrive') && decision}
 ${table(['Message id', 'Key', 'First published', numberColumn('Attempts'), 'Detail'], rows)}`;
 }
 
-/** Does what `redrive` does to the letters of a form, or only shows what it would do. */
+/**
+ * Runs `redrive` on the dead letters that a form names, or with `dryRun` only shows the outcome.
+ */
 export const redriveLetters =
   (dryRun: boolean): Action =>
   async (view, form) => {
@@ -141,7 +145,7 @@ export const redriveLetters =
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
-    // The checks write a probe record, which a dry run must not.
+    // A dry run skips the Redis checks, because they write a probe record.
     const open: typeof withCheckedOperator = dryRun
       ? ({ operator }, work) => work(operator)
       : withCheckedOperator;

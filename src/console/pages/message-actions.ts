@@ -8,14 +8,17 @@ import type { Action, View } from '../view/view.ts';
 
 type RawJson = { rawJSON(source: string): unknown };
 
-/** An account number may have more digits than a JavaScript number. */
+/**
+ * A JSON reviver that keeps numbers as written. An account number, for example, may have more
+ * digits than a JavaScript number can hold.
+ */
 const asWritten = (
   _: string,
   value: unknown,
   { source = '' }: { readonly source?: string } = {},
 ): unknown => (typeof value === 'number' ? (JSON as unknown as RawJson).rawJSON(source) : value);
 
-/** Indentation multiplies the size of deeper JSON. */
+/** JSON that is nested deeper is not indented, because indentation would multiply its size. */
 const indentedLevels = 100;
 
 /** Bytes as indented JSON, or else as text, or else as hexadecimal. */
@@ -61,8 +64,8 @@ const showBody: Action = async (view, form) => {
 };
 
 /**
- * Shows the message and stack of an error, where the service stored them.
- * @param of `consumer`, and `key` or `stream`
+ * A button that shows the message and stack of an error, if the service stored them.
+ * @param of the form fields `consumer`, and `key` or `stream`
  */
 export const errorButton = (
   view: View,

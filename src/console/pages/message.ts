@@ -18,8 +18,8 @@ import { errorButton, messageActions, messageLooks } from './message-actions.ts'
 import { deadLetterLink, remedies } from './remedies.ts';
 
 /**
- * What the badges and the worst diagnosis of a stream leave of a page's 300 reads. It includes the
- * registry.
+ * This page's share of the 300-read budget, including the registry. The rest is reserved for the
+ * menu's badges and the most expensive diagnosis of a stream.
  */
 const pageReads = 240;
 const streamReads = 70;
@@ -37,7 +37,7 @@ const page: Page = async (view, query) => {
   const reads = pageReads - (await view.read('registered')).registry.reads;
   const answer = await view.read('message', key, stream || undefined, { consumer, reads });
   const { lives, nowMs } = answer;
-  // One stream fits into the reads of a page. Any other has its buttons on its own page.
+  // The read budget allows reading one stream. Other streams have their buttons on their own pages.
   const waiting =
     lives.filter(waitsInStream).find(({ diagnosis }) => diagnosis.level === 'problem') ??
     lives.find(waitsInStream);
@@ -78,13 +78,13 @@ const notFound = html`
 
 const orderedStreamOf = ({ orderedAs, place }: MessageHistory) => orderedAs ?? place?.stream;
 
-/** It is the next message of its stream, or is parked behind that. */
+/** Whether a message is the next in its stream, or is parked behind the next message. */
 const waitsInStream = ({ consumer, place, diagnosis }: MessageHistory): boolean =>
   consumer !== undefined &&
   place !== undefined &&
   (diagnosis.sequence !== undefined || diagnosis.behind !== undefined);
 
-/** @param stream the stream in which it waits, if that was read */
+/** @param stream the stream in which the message waits, if that stream was read */
 function panelOf(
   view: View,
   key: string,
@@ -128,7 +128,8 @@ function remediesOf(
 ) {
   const { consumer, diagnosis } = life;
   if (!waitsInStream(life)) return remedies(view, diagnosis, { consumer, key });
-  // The stream was read after the message, and its buttons must act on what this panel says.
+  // The stream was read after the message and may have moved since. Show the stream's buttons only
+  // if the stream still has the diagnosis that this panel shows.
   const shown = diagnosis.behind ?? diagnosis;
   const isSame =
     stream?.diagnosis.cause === shown.cause && stream.diagnosis.sequence === shown.sequence;

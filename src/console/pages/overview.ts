@@ -34,7 +34,7 @@ import { causeCard } from './overview-groups.ts';
 import { pauseActions } from './pause-actions.ts';
 import { subscriptionTable } from './subscriptions.ts';
 
-/** One thing that needs attention: its line in the summary, and its panel. */
+/** A problem that needs attention, with its line in the summary and its panel. */
 type Finding = {
   readonly id: string;
   readonly title: string;
@@ -44,7 +44,7 @@ type Finding = {
 };
 type NotChecked = ProblemsReport['notChecked'];
 
-/** The limit of 300, less a reserve, because some reads are only estimated. */
+/** The page's budget of 300 reads, less a reserve, because some reads are only estimated. */
 const pageReads = 285;
 
 const page: Page = async (view, query) => {
@@ -128,7 +128,7 @@ function summary(findings: readonly Finding[], notChecked: NotChecked): Html {
   return html`<p class="line" id="summary">${links}${gaps}</p>`;
 }
 
-/** Where the whole list of a cause is. */
+/** For each cause, the page that lists all problems with that cause. */
 const lists: Partial<Record<Cause, Parameters<typeof linkTo>[1] & { readonly path: string }>> = {
   'attempts-exhausted': { path: 'streams', list: 'blocked' },
   'new-epoch': { path: 'streams', list: 'blocked' },
@@ -261,7 +261,7 @@ function deadLetters(
   );
   const panel = html`<span class="hint">${stored.count > 0 && `Stored: ${count(stored)}.`}${onTopics} They are not retried automatically.
 ${linkTo('dead-letters', {}, 'Retry or discard them')}</span>${cards}`;
-  // Pub/Sub does not count its backlog.
+  // The dead letters on a topic get no number, because Pub/Sub does not report the backlog's size.
   const amount = [stored.count > 0 && shortCount(stored), waiting.length > 0 && 'some on a topic'];
   return {
     id: 'dead',

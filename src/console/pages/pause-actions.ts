@@ -4,7 +4,9 @@ import type { Html } from '../view/html.ts';
 import { button } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
-/** Neither asks for a confirmation, because each undoes the other. */
+/**
+ * Pausing and resuming a subscription. Neither needs a confirmation, because each undoes the other.
+ */
 
 export const pauseButton = (view: View, subscription: string): Html | undefined =>
   button(view, { action: 'subscription.pause', label: 'Pause', fields: { subscription } }, 'quiet');

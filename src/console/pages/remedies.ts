@@ -7,21 +7,22 @@ import type { View } from '../view/view.ts';
 import { resumeButton } from './pause-actions.ts';
 
 /**
- * What a diagnosis is about. `stream` is set if it is the diagnosis of that stream, as it was read.
+ * The subject of a diagnosis. `stream` is set for a stream's diagnosis, and holds the stream as it
+ * was read.
  */
 export type Target = {
   readonly consumer?: string | undefined;
   readonly key?: string | undefined;
   readonly stream?: StreamReport | undefined;
-  /** In place of `stream`, where only its cursor was read. That is enough for a retry. */
+  /** Replaces `stream` if only the stream's cursor was read. The cursor is enough for a retry. */
   readonly cursor?: ShownCursor | undefined;
 };
 
 type ShownCursor = Pick<StreamReport, 'consumer' | 'stream' | 'position'>;
 
 /**
- * A button for each action of a diagnosis, the recommended one first. An action that the console
- * cannot do gets the reason instead.
+ * Renders a button for each action of a diagnosis, the recommended action first. An action that the
+ * console cannot perform gets an explanation instead.
  */
 export const remedies = (
   view: View,
@@ -97,7 +98,7 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
     reason(kind, html`No button can run this message again while its process is alive.`),
 };
 
-/** A table row has no room for it. */
+/** Explains why an action has no button. Omitted in a table row (`quiet`), which has no room. */
 const reason = (kind: string, text: Html): Html | undefined =>
   kind === 'quiet' ? undefined : html`<span class="hint">${text}</span>`;
 
@@ -130,7 +131,7 @@ function skip(view: View, stream: StreamReport, sequence: number, kind: string):
   return askedButton(view, { ...deed, id: `skip-${sequence}`, before, after }, kind);
 }
 
-/** What `stream-actions.ts` compares with the stored cursor when a button is pressed. */
+/** The form fields that `stream-actions.ts` compares with the stored cursor before it acts. */
 export const shownFields = (
   { consumer, stream, position }: ShownCursor,
   number?: number,

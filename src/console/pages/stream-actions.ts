@@ -7,28 +7,29 @@ import { type Cursor, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts'
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 
-/** What the page of a stream showed; each form sends it back. */
+/** The state of a stream as its page showed it. Each form posts these values back. */
 export type Shown = {
   readonly consumer: string;
   readonly stream: string;
   readonly epoch: number;
   readonly round: number;
-  /** Of the consumer's cursor; empty if it had none. */
+  /** The version of the consumer's cursor; empty if there was no cursor. */
   readonly version: string;
   /** The sequence number that the button names. */
   readonly number: number;
 };
 
 /**
- * `over`: already done, by a second click or another operator. `moved`: the button would now do
- * something else. `held`: it cannot work while a handler runs.
+ * How the stream's current state affects a posted action. `over`: a second click or another
+ * operator has already done the action. `moved`: the stream has changed, so the action would have a
+ * different effect. `held`: a running handler prevents the action.
  */
 type Standing = 'as shown' | 'over' | 'moved' | 'held';
 
 type Now = {
   readonly cursor: Cursor;
   readonly isSameVersion: boolean;
-  /** Another command holds the stream for a moment. */
+  /** Whether another operator command briefly holds the stream's lease. */
   readonly isOfCommand: boolean;
   readonly isRunning: boolean;
 };
@@ -36,7 +37,7 @@ type Now = {
 type Plan = {
   readonly standing: (now: Now, shown: Shown) => Standing;
   readonly run: (commands: FifoCommands, shown: Shown) => Promise<CommandOutcome>;
-  /** What was done. */
+  /** The text that reports the action's success. */
   readonly told: (shown: Shown) => string;
 };
 
@@ -46,7 +47,7 @@ export const noTakeOver =
 const isPast = ({ cursor: { epoch, last } }: Now, shown: Shown): boolean =>
   epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
 const unlessMoved = ({ isSameVersion }: Now): Standing => (isSameVersion ? 'as shown' : 'moved');
-/** The stream is diverted from this sequence number on. */
+/** Whether the stream is diverted, starting at the sequence number that the form names. */
 const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) =>
   blocked?.lane !== undefined && blocked.seq === number;
 
@@ -58,8 +59,8 @@ const plans: Readonly<Record<string, Plan>> = {
     told: ({ number }) => `Sequence number ${number} will be retried.`,
   },
   'fifo.takeOver': {
-    // A live process also keeps the key and the message, so taking its stream would run nothing and
-    // only hide the hung handler.
+    // A live process also holds the dedup key and the message. Taking over its stream would run
+    // nothing, and would only hide the hung handler.
     standing: (now, shown) => (isPast(now, shown) ? 'over' : now.isRunning ? 'held' : 'as shown'),
     run: (commands, { stream }) => commands.resume(stream),
     told: ({ number }) =>
@@ -92,7 +93,7 @@ export const streamActions: Readonly<Record<string, Action>> = Object.fromEntrie
   ]),
 );
 
-/** @throws MALFORMED_MESSAGE for a form that no page has */
+/** @throws MALFORMED_MESSAGE if a field is invalid, which no form of the console causes */
 function shownIn(form: URLSearchParams): Shown {
   const text = (name: string) => form.get(name) ?? '';
   const number = (name: string, preset = '') => {
@@ -112,7 +113,10 @@ function shownIn(form: URLSearchParams): Shown {
   };
 }
 
-/** Another click may hold the stream for a moment. This waits for it, and reports its result. */
+/**
+ * Another click may hold the stream briefly. `change` polls until that click ends, and reports its
+ * result.
+ */
 const pauseMs = 100;
 const mostTries = 30;
 
@@ -155,7 +159,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
   }
 }
 
-/** An action logs one line of its own, and no others. */
+/** Drops debug and info lines, because the console logs its own line for each action. */
 export const withoutInfo = (log: Log): Log => ({
   debug() {},
   info() {},
@@ -163,7 +167,7 @@ export const withoutInfo = (log: Log): Log => ({
   error: (fields, text) => log.error(fields, text),
 });
 
-/** @returns `isSent`: the next message was redelivered to its consumer */
+/** @returns `isSent`: whether the stream's next message was redelivered to its consumer */
 async function run(
   { operator: { streams }, log }: View,
   shown: Shown,
@@ -189,7 +193,7 @@ async function run(
 function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown): Now {
   const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
   const isHeld = streamLeaseRemainingMs(current) > 0;
-  // A sweep holds streams in nobody's name too; only a command leaves `started` at 0.
+  // A sweep also holds a stream with `by` at 0, but only a command leaves `started` at 0.
   const isOfCommand = isHeld && cursor.by === 0 && cursor.started === 0;
   return {
     cursor,
@@ -199,7 +203,7 @@ function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown):
   };
 }
 
-/** For the log. */
+/** The fields of a cursor that are logged with an action. */
 const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'blocked'>) => ({
   epoch,
   last,

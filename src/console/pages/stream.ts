@@ -67,8 +67,9 @@ ${replay(view, answer)}`;
 };
 
 /**
- * A consumer is ruled out only if it has registered other topics, and some consumer has registered
- * this one: a delay function republishes to another.
+ * Whether a consumer may receive a topic's messages. False only if the consumer has registered only
+ * other topics and another consumer has registered this topic. A topic that nobody has registered
+ * rules out no consumer, because a delay function republishes to another topic.
  */
 function mayReceive({ subscriptions }: Registry, consumer: string, topic = ''): boolean {
   const ofTopic = subscriptions.filter(
@@ -126,8 +127,8 @@ ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked<
 }
 
 /**
- * The next message shows the state of the diagnosis. Of a later one that has not arrived, nothing
- * else is known.
+ * The state to show for a sequence number. The stream's next message gets the state of the
+ * diagnosis. For a later message, all that is known may be that it has not arrived.
  */
 function stateOf(
   { seq, state }: SequenceState,

@@ -21,17 +21,17 @@ import type { Page, Section, View } from '../view/view.ts';
 import { countBlocked, groupCards } from './blocked-groups.ts';
 import { bulkActions, runPage } from './blocked-run.ts';
 
-/** The reads that each list of the page leaves for grouping blocked streams. */
+/** The read budget that each of the page's lists leaves for grouping blocked streams. */
 const groupReads = { all: 18, blocked: 148 };
-/** Each consumer in the rows costs 50 reads, and finding each costs up to three. */
+/** Each consumer shown in the rows costs 50 reads, and finding a consumer costs up to three. */
 const [mostShown, readsOfConsumer, manyConsumers] = [3, 50, 8];
 
 const page: Page = async (view, query) => {
   const run = query.get('run');
   if (run !== null) return runPage(view, run);
   const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
-  // Finding the consumers and diagnosing the blocked streams do not both fit into the reads of a
-  // page.
+  // The blocked list omits the consumers: finding them and diagnosing the blocked streams would
+  // together exceed the page's read budget.
   const consumers = isBlocked ? [] : (await view.read('consumers')).consumers;
   const filters = tabs('Filter', [
     { label: 'All', href: 'streams', isCurrent: waiting === null && !isBlocked },

@@ -64,7 +64,7 @@ type Found = {
   readonly blocked: readonly BlockedStream[];
 };
 
-/** The table of the overview. Each count links to its list. */
+/** The overview's table of subscriptions. Each count links to its list. */
 export function subscriptionTable(
   view: View,
   { rows, next, nowMs }: Overview,
@@ -131,7 +131,7 @@ function rowOf(
       stateBadge(replay.state === 'running' ? 'pending' : 'skipped', {
         label: replayLabels[replay.state],
       }),
-    // The problems are cut to a few rows, and the count is not.
+    // Only a few problems are diagnosed, so fall back to the count, which covers all retries.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
   ];
   const canPause = registered !== undefined && !isRetired;

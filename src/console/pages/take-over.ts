@@ -5,7 +5,8 @@ import type { Page, Section } from '../view/view.ts';
 import { noTakeOver } from './stream-actions.ts';
 
 /**
- * No page links here. The route stays for bookmarks and runbooks, and says why it has no button.
+ * Explains why a stream cannot be taken over. No page links here; the route stays for bookmarks and
+ * runbooks.
  */
 const page: Page = async (view, query) => {
   const [consumer, stream] = [query.get('consumer') ?? '', query.get('stream') ?? ''];

@@ -7,34 +7,43 @@ import type { Reports } from '../../operator/reports/reports.ts';
 import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { PageReader } from './page-reports.ts';
 
-/** A list is absent if it is too short to need groups, or the page has no reads left for it. */
+/**
+ * The lists that the overview groups by cause. A list is absent if it is too short to need groups,
+ * or if the page's read budget is used up.
+ */
 export type CauseLists = {
   readonly blocked: Awaited<ReturnType<Reports['blockedGroups']>> | undefined;
   readonly letters: DeadLetterGroups | undefined;
   readonly retrying: LimitedRows<RetryingRow> | undefined;
 };
 
-/** How many blocked streams, and how many dead letters, one refresh compares. */
+/** The most blocked streams, and the most dead letters, that one refresh reads for grouping. */
 const scanReads = 40;
-/** What counting adds to a scan: of a short list, and of a list that takes several reads to count. */
+/** The extra reads for counting a list: `short` for a short list, the others for long lists. */
 const countReads = { short: 5, blocked: 15, letters: 50 };
 
-/** A single blocked stream has its diagnosis, but a single dead letter has only its group. */
+/**
+ * The shortest list that is grouped. A single blocked stream is shown by its diagnosis, but a
+ * single dead letter is shown only as a group.
+ */
 const fewestListed = { blocked: 2, letters: 1 };
 
-/** A message that is queued behind its ordering key is in no list of retries. */
+/** The retry count without messages queued behind their ordering key, which the list omits. */
 const listableRetries = ({ retrying, queued }: Badges): number =>
   (retrying?.count ?? 0) - (queued?.count ?? 0);
 
-/** With many retries, a few diagnoses give way to the list, which covers more messages for its reads. */
+/**
+ * The read budget for diagnoses. With many retries the budget is lowered in favour of the list of
+ * retries, which covers more messages per read.
+ */
 export const depthFor = (badges: Badges): typeof quick =>
   listableRetries(badges) > scanReads ? { ...quick, reads: 100 } : quick;
 
-/** Round limits let the viewers of a page share their cached reads. */
+/** Rounds a read limit down, so that the viewers of a page share the same cached reports. */
 const rounded = (reads: number): number => reads - (reads % 5);
 
 /**
- * The lists that the overview groups, the most urgent first, within `spareReads`.
+ * Reads the lists that the overview groups, the most urgent first, using at most `spareReads`.
  * @throws STORE_UNAVAILABLE
  */
 export async function readCauseLists(

@@ -11,7 +11,10 @@ type Checking = {
   readonly place: { readonly kind: 'emulator' | 'project' };
 };
 
-/** On Google Cloud a check takes a second, and briefly holds the letters that it sees. */
+/**
+ * How long a topic check is cached. On Google Cloud a check takes a second, and briefly holds the
+ * dead letters that it pulls.
+ */
 const sharedMs = 30_000;
 const checks = new WeakMap<
   object,
@@ -19,8 +22,8 @@ const checks = new WeakMap<
 >();
 
 /**
- * Whether dead letters wait on a topic and are not imported. All viewers share the answer. It never
- * rejects.
+ * Checks whether dead-letter topics hold messages that are not yet imported. All viewers share the
+ * result. Never rejects.
  */
 export function readTopicChecks(
   { operator, emulator, system, place }: Checking,
@@ -38,6 +41,6 @@ export function readTopicChecks(
   return answer;
 }
 
-/** After an import. */
+/** Clears the cached topic checks. Called after an import. */
 export const forgetTopicChecks = ({ operator }: Pick<Checking, 'operator'>): void =>
   void checks.delete(operator);

@@ -9,7 +9,7 @@ import {
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
 
-/** `total` is `undefined` if the list is cut, and no index can count its problems. */
+/** `total` is `undefined` if the list of problems is truncated and no index can count them. */
 export type CountedGroup = ProblemGroup & {
   readonly title: string;
   readonly total: Count | undefined;
@@ -40,7 +40,10 @@ const kinds: readonly {
   },
 ];
 
-/** Gives each group its size. Where a list is cut, the causes of a kind are joined and counted. */
+/**
+ * Adds a total to each group of problems. If a list is truncated, the groups of its category are
+ * merged and get the category's count.
+ */
 export function countedGroups(
   groups: readonly ProblemGroup[],
   badges: Pick<Badges, (typeof kinds)[number]['badge']>,
@@ -65,7 +68,7 @@ export type Panel = CountedGroup & {
   readonly others: readonly Problem[];
 };
 
-/** Puts each group into the panel of its cause, also if none of its members was diagnosed. */
+/** Puts each group into the panel of its cause, even if none of its members was diagnosed. */
 export function panelsOf(
   diagnosed: readonly ProblemGroup[],
   { groups, others }: Pick<Panel, 'groups' | 'others'>,

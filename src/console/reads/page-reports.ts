@@ -7,17 +7,19 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 
-/** What a page can read: the operator's reports, with the registry as it was a moment ago. */
+/**
+ * The reports that a page can read: the operator's reports, based on a recent copy of the registry.
+ */
 export interface PageReports extends Reports {
-  /** That registry, without further reads. If `whyUnread` is set, it is an empty stand-in. */
+  /** The copy of the registry, at no further cost. If `whyUnread` is set, the registry is empty. */
   registered(): Promise<
     ReadResult & { readonly registry: Registry; readonly whyUnread: string | undefined }
   >;
   /** One page of the table of subscriptions. */
   subscriptions(after?: string): Promise<Overview>;
   /**
-   * `deadLetterBatch`. `isOver` is only part of the key under which viewers share the answer, so that
-   * the final counts are read anew.
+   * Calls `deadLetterBatch`. `isOver` only changes the cache key, so that the final counts are not
+   * served from the cache.
    */
   batchProgress(
     isOver: boolean,
@@ -33,14 +35,17 @@ export type PageReader<Of extends Record<keyof Of, Report> = PageReports> = <Nam
 
 export type Report = (...given: never[]) => Promise<ReadResult>;
 
-/** Every page pays for these. */
+/** The most registrations to read. Every page pays for these reads. */
 const mostRegistrations = 50;
-/** What the problems and the badges leave of a page's 300 reads. It includes the registry. */
+/**
+ * The subscription table's share of a page's 300 reads, including the registry. The problems and
+ * the badges use the rest.
+ */
 const tableReads = 120;
 
 /**
- * Services register while the console is open, so the reports are opened anew. The pages also work
- * for an account that may not read the registry.
+ * Opens the reports on a fresh copy of the registry, because services may register while the
+ * console is open. The pages also work for an account that may not read the registry.
  */
 export async function openPageReports({
   runtime,

@@ -7,11 +7,11 @@ type Activity = NonNullable<RegisteredSubscription['activity']>;
 const [bars, barMs] = [12, 300_000];
 const [barWidth, tallest, leastVisible] = [10, 24, 2];
 
-/** The last hour in bars of five minutes, with failed attempts on top of handled messages. */
+/** Charts the last hour in five-minute bars, with failed attempts on top of handled messages. */
 export function activityChart({ buckets }: Activity, nowMs: number): Html {
   const first = Math.floor(nowMs / barMs) - bars + 1;
   const counts = Array.from({ length: bars }, (_, index) =>
-    // A worker's clock may be ahead of the store's.
+    // Future buckets go into the last bar, because a worker's clock may be ahead of the store's.
     sumOf(
       buckets.filter(
         ({ startMs }) => Math.min(Math.floor(startMs / barMs) - first, bars - 1) === index,

@@ -3,9 +3,9 @@ import { button, type Deed, facts, form } from './parts.ts';
 import type { ActionResult, View } from './view.ts';
 
 /**
- * A button for an irreversible action. Its action checks the form as usual and then, if `isAsking`,
- * returns a `question` instead of acting. The question is a page of its own that does not refresh.
- * A form without the field `ask` acts at once.
+ * A button for an irreversible action. The action validates the form as usual and then, if
+ * `isAsking`, returns a `question` instead of acting. The question is a separate page that does not
+ * refresh. A form without the field `ask` acts at once.
  */
 export const confirmButton = (
   view: Pick<View, 'may'>,
@@ -17,18 +17,18 @@ export const isAsking = (posted: URLSearchParams): boolean => posted.has('ask');
 
 export type Question = {
   readonly title: Shown;
-  /** What exactly is affected, as it was just read. */
+  /** Labelled facts about what the action affects, from a fresh read. */
   readonly about: readonly (readonly [string, Shown])[];
-  /** A table of what is affected. */
+  /** A table of the affected items. */
   readonly list?: Shown;
   readonly consequence: Shown;
   /** Shown between the consequence and the button. */
   readonly warning?: Shown;
-  /** Of the button that was pressed. */
+  /** The label of the button that was pressed. */
   readonly label: string;
 };
 
-/** Asks for a confirmation, which posts the same fields again. */
+/** Builds a confirmation page, whose button posts the same fields again. */
 export function question(
   posted: URLSearchParams,
   { title, about, list, consequence, warning, label }: Question,

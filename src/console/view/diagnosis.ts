@@ -6,7 +6,7 @@ import { replayCommands } from './order.ts';
 import { distance, facts } from './parts.ts';
 import { diagnosisBadge } from './states.ts';
 
-/** The class of a `.why` panel. */
+/** The CSS class that colours a diagnosis panel (`.why`). */
 export const toneOf = ({
   level,
   state,
@@ -31,9 +31,8 @@ const dueLabels: Partial<Record<Cause, string>> = {
 };
 
 /**
- * The contents of a `.why` panel: summary and advice as the diagnosis has them, then its error and
- * its times.
- * @param nowMs by the store's clock
+ * The contents of a diagnosis panel (`.why`): the summary, the advice, the error and the times.
+ * @param nowMs the current time by the store's clock
  */
 export function diagnosisOf(
   diagnosis: Diagnosis,

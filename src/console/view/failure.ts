@@ -4,15 +4,15 @@ import { type Failure, failureLine as lineOf, withoutDetails } from '../../share
 import { type Html, html } from './html.ts';
 
 /**
- * Class, code, the codes of the causes, and the place. Never the message or the stack, which may
- * hold user data.
+ * Renders an error's class, its code, the codes of its causes and its location. Omits the message
+ * and the stack, which may hold user data.
  */
 export const failureLine = (failure: Failure): Html =>
   html`<code class="failure">${lineOf(withoutDetails(failure))}</code>`;
 
 export const hiddenTextHint = html`<span class="hint">${hiddenTextAdvice}</span>`;
 
-/** What to check after a sink's failure, and how to get an error's text. */
+/** Advice on what to check after a sink's failure, and on how to get an error's text. */
 export const errorAdvice = (failure: Failure | null | undefined): Html[] => [
   ...sinkAdviceOf(failure).map((text) => html`<div>${text}</div>`),
   ...(lacksText(failure) ? [hiddenTextHint] : []),
@@ -24,8 +24,8 @@ export type ErrorDetails = {
 };
 
 /**
- * They count as a payload: only a look returns this, only if `view.showsPayloads`, and after
- * `view.redactError`.
+ * Renders an error's message and stack. Both count as payload: call this only from an action in
+ * `looks`, only if `view.showsPayloads`, and only after `view.redactError`.
  */
 export const failureDetails = ({ message, stack }: ErrorDetails): Html =>
   html`${message && html`<b>Error message</b><pre>${message}</pre>`}${stack && html`<b>Stack trace</b><pre>${stack}</pre>`}`;

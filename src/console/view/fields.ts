@@ -19,8 +19,8 @@ export const hiddenFields = (fields: Fields): readonly Html[] =>
   });
 
 /**
- * A posted form with the values that `hiddenFields` was given. A field that is not valid JSON keeps
- * its suffix, so no action reads it.
+ * Decodes the values that `hiddenFields` sent as JSON. A field that is not valid JSON keeps its
+ * suffix, so no action reads that field.
  */
 export const decodedFields = (form: URLSearchParams): URLSearchParams =>
   new URLSearchParams(

@@ -15,14 +15,14 @@ type Group = {
 type Card = {
   readonly tone: 'bad' | 'wait';
   readonly label: string;
-  /** Replaces the count. */
+  /** Shown instead of the group's count. */
   readonly size?: Html | false | undefined;
   readonly text: Html;
   readonly footer: Html;
   readonly buttons?: Html;
 };
 
-/** The streams and messages of one consumer that wait for one cause. */
+/** A card for one consumer's streams and messages that are held up by the same cause. */
 export function groupCard(
   { consumer, cause, count, members }: Group,
   { tone, label, size, text, footer, buttons }: Card,

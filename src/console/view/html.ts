@@ -1,11 +1,11 @@
 /**
- * What a template takes: a text is escaped, markup stays as it is, and nothing stands for
- * `undefined`, `null` and `false`.
+ * A value in an `html` template. Text is escaped, `Html` is inserted unchanged, and `undefined`,
+ * `null` and `false` render as nothing.
  */
 export type Shown = Html | string | number | undefined | null | false | readonly Shown[];
 
 /**
- * Markup that `html` made. Nothing else makes one, so no text of a user is ever taken for markup.
+ * Trusted markup. Only the `html` tag creates instances, so user text is never treated as markup.
  */
 export class Html {
   readonly #markup: string;
@@ -15,14 +15,14 @@ export class Html {
   toString(): string {
     return this.#markup;
   }
-  /** With `inserted` below its first heading, or at its start if it has none. */
+  /** Returns a copy with `inserted` after the first heading, or at the start if there is none. */
   withBelowHeading(inserted: Shown): Html {
     const at = /^.*?<\/h1>/s.exec(this.#markup)?.[0].length ?? 0;
     return new Html(this.#markup.slice(0, at) + markupOf(inserted) + this.#markup.slice(at));
   }
   static of(strings: TemplateStringsArray, values: readonly Shown[]): Html {
     const parts = values.map((value, index) => {
-      // Without quotes a space in the value would begin another attribute.
+      // In an unquoted attribute, a space in the value would start another attribute.
       if (strings[index]?.endsWith('='))
         throw new Error(`the value behind ${strings[index].slice(-20)} needs quotes`);
       return markupOf(value) + (strings[index + 1] ?? '');
@@ -47,7 +47,7 @@ function markupOf(value: Shown): string {
 }
 
 /**
- * A piece of a page.
+ * A template tag that builds markup and escapes the interpolated text.
  *
  * `` html`<a href="${link('stream', { stream })}">${stream}</a>` ``
  */
@@ -55,8 +55,8 @@ export const html = (strings: TemplateStringsArray, ...values: readonly Shown[])
   Html.of(strings, values);
 
 /**
- * The address of a page, from any other page: relative, as a proxy may put anything in front. What
- * is `undefined` is left out.
+ * The URL of a page. The URL is relative, because a proxy may add any prefix. Query values that are
+ * `undefined` or empty are omitted.
  */
 export function link(
   path: string,

@@ -4,11 +4,11 @@ import { type Html, html } from './html.ts';
 
 type Orders = readonly (OutOfOrder | undefined)[];
 
-/** The console has no button for the replay of a subscription. */
+/** Renders the CLI commands that replay a subscription, for which the console has no button. */
 export const replayCommands = (...orders: Orders): Html[] =>
   replayCommandsOf(...orders).map(({ command }) => html`<div><code>${command}</code></div>`);
 
-/** The warning before a retry that changes the order, and the commands that keep it. */
+/** Warns that a retry changes the message order, and shows the commands that preserve the order. */
 export const orderWarning = (...orders: Orders): Html[] =>
   orderAdviceOf(...orders).map(
     (text) => html`<div class="hint">${text}${replayCommands(...orders)}</div>`,

@@ -7,10 +7,12 @@ import type { View } from './view.ts';
  * Parts that several pages share. See also `states.ts`, `failure.ts`, `confirm.ts` and `fields.ts`.
  */
 
-/** A record that was edited by hand must not fail its page. */
+/**
+ * Shown for an invalid timestamp, so that a record that was edited by hand does not break its page.
+ */
 const unknownTime = html`unknown`;
 
-/** A timestamp: in UTC without the script, otherwise in the zone that the viewer chose. */
+/** Renders a timestamp in UTC. `script.js` converts it to the zone that the viewer chose. */
 export function instant(atMs: number): Html {
   const iso = new Date(atMs).toJSON();
   if (!iso) return unknownTime;
@@ -18,7 +20,7 @@ export function instant(atMs: number): Html {
   return html`<time datetime="${iso}" title="${text}">${text}</time>`;
 }
 
-/** In order of size. */
+/** Units of time, the largest first. */
 const units = [
   ['d', 86_400_000],
   ['h', 3_600_000],
@@ -27,18 +29,18 @@ const units = [
   ['ms', 1],
 ] as const;
 
-/** A length of time by its greatest unit, as `7 min`. */
+/** Formats a duration in its largest unit, such as `7 min`. */
 export function lengthOf(ms: number): string {
   const exact = Math.abs(ms);
-  // An hour from now is still one when the page has been made.
+  // Round to seconds, so that the time spent on rendering does not turn `1 h` into `59 min`.
   const whole = exact < 1_000 ? exact : Math.round(exact / 1_000) * 1_000;
   const [unit, unitMs] = units.find(([, least]) => whole >= least) ?? ['ms', 1];
   return `${Math.floor(whole / unitMs)} ${unit}`;
 }
 
 /**
- * How long ago, or in how long; the instant itself is in its title. `nowMs` is when the answer was
- * read, by the store's clock.
+ * Renders a relative time, such as `7 min ago` or `in 2 h`, with the timestamp as its tooltip.
+ * `nowMs` is the time of the read, by the store's clock.
  */
 export function distance(atMs: number, nowMs: number): Html {
   const iso = new Date(atMs).toJSON();
@@ -47,10 +49,10 @@ export function distance(atMs: number, nowMs: number): Html {
   return html`<time datetime="${iso}" title="${iso}" data-near>${isNear ? 'just now' : atMs > nowMs ? `in ${length}` : `${length} ago`}</time>`;
 }
 
-/** A user's text, in any writing direction. A click copies it. */
+/** Renders user-supplied text, in any writing direction. A click copies the text. */
 export const named = (text: string): Html => html`<bdi class="id" data-copy>${text}</bdi>`;
 
-/** By the last part of its full name. */
+/** Renders a topic's short name. */
 export const topicName = (topic: string): Html => named(topic.slice(topic.lastIndexOf('/') + 1));
 
 export const linkTo = (path: string, query: Parameters<typeof link>[1], text: Shown): Html =>
@@ -64,9 +66,9 @@ export const keyLink = (key: string): Html =>
 
 export type Deed = {
   readonly action: string;
-  /** What the button says. */
+  /** The button's text. */
   readonly label: string;
-  /** What the page showed, so that an old page does no harm. */
+  /** The state that the page showed, so that the action can detect an outdated page. */
   readonly fields: Fields;
 };
 
@@ -76,15 +78,18 @@ export type Deed = {
 export const button = (view: Pick<View, 'may'>, deed: Deed, kind = 'main'): Html | undefined =>
   view.may(deed.action) ? form(deed, kind) : undefined;
 
-/** A form with one button, without a check of the viewer's rights: for a look. */
+/**
+ * A form with one button. It does not check the viewer's permissions, so it suits read-only
+ * actions.
+ */
 export function form({ action, label, fields }: Deed, kind: string, input?: Html): Html {
   return html`<form method="post">${hiddenFields({ action, ...fields })}${input}<button class="${kind}">${label}</button></form>`;
 }
 
 export type AskedDeed = Deed & {
   /**
-   * Unique on its page, and names the subject: an open question survives a refresh, and must not
-   * turn into another.
+   * An element id that is unique on its page and names the action's subject. An open confirmation
+   * survives a refresh, and must not become the confirmation of another subject.
    */
   readonly id: string;
   readonly before: Shown;
@@ -94,8 +99,8 @@ export type AskedDeed = Deed & {
 };
 
 /**
- * An irreversible action that asks in place, with the state before and after. In a table row use
- * `confirmButton`.
+ * A button for an irreversible action, with an inline confirmation that shows the state before and
+ * after. In a table row, use `confirmButton`.
  */
 export function askedButton(
   view: Pick<View, 'may'>,
@@ -113,7 +118,7 @@ ${form(deed, 'danger', input)}
 </details>`;
 }
 
-/** Shows a payload on request, also to read-only viewers. */
+/** A button that shows a payload. Read-only viewers get this button too. */
 export const lookButton = (
   view: Pick<View, 'showsPayloads'>,
   body: string | undefined,
@@ -168,7 +173,7 @@ export function table(
 <tbody>${rows.map(rowOf)}</tbody></table></div>`;
 }
 
-/** In place of a table without rows. */
+/** The note that replaces a table without rows. */
 export const empty = (text: Shown): Html => html`<p class="empty">${text}</p>`;
 
 export type Tab = { readonly label: Shown; readonly href: string; readonly isCurrent: boolean };
@@ -177,15 +182,14 @@ export const tabs = (label: string, all: readonly Tab[]): Html =>
   html`<nav class="tabs" aria-label="${label}">${all.map((tab) => html`<a href="${tab.href}"${tab.isCurrent && html` aria-current="true"`}>${tab.label}</a>`)}</nav>`;
 
 /**
- * Below a list that has more rows than it shows, and no next page. `rest` says where the others
- * are.
+ * The note below a truncated list that has no next page. `rest` says where to find the other rows.
  */
 export const cutNote = ({ rows, isMore }: LimitedRows<unknown>, rest?: Shown): Html | undefined =>
   isMore
     ? html`<p class="cut">Showing the first ${grouped(rows.length)}; there are more. ${rest}</p>`
     : undefined;
 
-/** Below a list that has a next page. */
+/** The "Next page" link below a list. */
 export const pager = (
   path: string,
   query: URLSearchParams,
@@ -195,13 +199,13 @@ export const pager = (
     ? undefined
     : html`<p class="pager">There are more. ${linkTo(path, { ...Object.fromEntries(query), after: next }, 'Next page')}</p>`;
 
-/** `10,000+` where a count stopped at its limit. */
+/** Formats a count, with a `+` if counting stopped at its limit, as in `10,000+`. */
 export const shortCount = ({ count: counted, isMore }: Count): string =>
   `${grouped(counted)}${isMore ? '+' : ''}`;
 
 /**
- * A count in a table. Only one above zero has a tone and links to its list.
- * @param counted `undefined` if it could not be counted
+ * Renders a count in a table. Only a count above zero is coloured and links to its list.
+ * @param counted `undefined` if counting was not possible
  */
 export function countCell(
   counted: Count | undefined,

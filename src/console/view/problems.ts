@@ -16,7 +16,8 @@ import {
 import { diagnosisBadge } from './states.ts';
 
 /**
- * Streams, messages or queues with their diagnoses. Each links to the page that has its buttons.
+ * A table of streams, messages or queues with their diagnoses. Each row links to the page with the
+ * buttons for its subject.
  */
 export function problemTable(problems: readonly Problem[], nowMs: number): Html {
   const where = problems.some(({ consumer }) => consumer !== undefined)

@@ -1,7 +1,7 @@
 import type { Diagnosis, WaitState } from '../../shared/core/diagnosis.ts';
 import { type Html, html } from './html.ts';
 
-/** The states of a diagnosis, and those that only a sequence number has. */
+/** The states of a diagnosis, plus the states that apply only to a sequence number. */
 export type ShownState = WaitState | 'parked' | 'skipped' | 'paused';
 
 export const meanings: Readonly<Record<ShownState, string>> = {
@@ -21,8 +21,8 @@ export const meanings: Readonly<Record<ShownState, string>> = {
 };
 
 /**
- * A state as a word, a symbol and a colour. A problem is filled, and has a warning symbol unless it
- * is retried by itself.
+ * Renders a state as a word, a symbol and a colour. A problem's badge is filled, and has a warning
+ * symbol unless the message is retried automatically.
  */
 export const stateBadge = (
   state: ShownState,
@@ -30,7 +30,7 @@ export const stateBadge = (
 ): Html =>
   html`<span class="state ${state}${isProblem && (state === 'retrying' ? ' urgent' : ' bad')}" title="${label === undefined && meanings[state]}">${label ?? (state === 'dead' ? 'dead letter' : state)}</span>`;
 
-/** Where the cause says more than the state. */
+/** Labels for the causes that are more informative than their state. */
 const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   skipped: 'skipped',
   cancelled: 'cancelled',

@@ -15,13 +15,15 @@ import type { PageReader } from '../reads/page-reports.ts';
 import type { ErrorDetails } from './failure.ts';
 import type { Html } from './html.ts';
 
-/** What the bar above each page says, so that nobody takes production for a test. */
+/**
+ * The project and database, shown above each page so that nobody mistakes production for a test.
+ */
 export type Place = {
   readonly kind: 'emulator' | 'project';
   readonly project: string;
   readonly database: string;
   readonly prefix: string;
-  /** What the database calls the things that a page reads. */
+  /** The database's term for one record that a page reads. */
   readonly unit: 'document' | 'row';
 };
 
@@ -34,97 +36,103 @@ export type Connection = {
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
-  /** `queueMismatch` tells beforehand whether a reschedule knows its queue and release. */
+  /**
+   * Operations on delayed messages. `queueMismatch` checks in advance that a reschedule knows its
+   * queue and release service.
+   */
   readonly delays: CheckedDelays & Pick<DelayCommands, 'stoppedQueueOf'>;
   readonly system: System;
   readonly log: Log;
   readonly settings: Settings;
   readonly environment: Environment;
-  /** The option of that name. */
+  /** The `database` option of `consoleHandler`. */
   readonly database: Database<unknown> | undefined;
-  /** Where the console is a part of the emulator's process. */
+  /** Set if the console runs in the emulator's process. */
   readonly emulator: Emulator | undefined;
 };
 
-/** What one request may see and do. */
+/** The connection, with the readers and permissions of one request. */
 export type View = Connection & {
-  /** Where the console is mounted, with a slash at its end. */
+  /** The console's mount path, with a trailing slash. */
   readonly mount: string;
   /**
-   * A report by its name: `await view.read('stream', consumer, stream)`. Its reads are
-   * added to the page's.
+   * Reads a report by name: `await view.read('stream', consumer, stream)`. The report's reads are
+   * added to the page's cost.
    */
   readonly read: PageReader;
   /** Whether a page may offer to show payloads. */
   readonly showsPayloads: boolean;
   /**
-   * A stored message or result. Only a look asks for it.
-   * @throws Error where payloads are never shown
+   * Reads a stored message or result. Only the actions in `Section.looks` call this method.
+   * @throws Error if the console is set to hide payloads
    */
   readBody(body: string): Promise<Body | undefined>;
-  /** The message and stack of an error after the option `redact`, which gets them as a result. */
+  /** Applies the option `redact` to an error's message and stack, which are passed as a result. */
   redactError(failure: ErrorDetails): ErrorDetails;
-  /** Whether the viewer may do it: a page leaves out the buttons that would be refused. */
+  /** Whether the viewer may run an action. Pages omit the buttons of forbidden actions. */
   may(action: string): boolean;
 };
 
-/** What was read for a page. */
+/** The database reads that a page has made. */
 export type Cost = {
   readonly documents: number;
-  /** A list is empty because its index is not there. */
+  /** Whether a list is empty only because its index is missing. */
   readonly lacksIndex: boolean;
 };
 
 export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
 
 /**
- * What an action did. It is shown below the heading of the form's page, and logged with who did it.
+ * The result of an action. It is shown below the page's heading, and logged with the user's name.
  */
 export type ActionResult = {
   /**
-   * `nothing`: it was done before, or there is nothing to do. `refused`: it changed nothing, and
-   * `text` says why. `question`: it waits for a confirmation (see `confirm.ts`), which is shown in
-   * place of the page and not logged.
+   * `nothing`: the action was already done, or had nothing to do. `refused`: nothing was changed,
+   * and `text` says why. `question`: the action needs a confirmation (see `confirm.ts`), which is
+   * shown instead of the page and is not logged.
    */
   readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
   /** `text` has a heading, and is shown in place of the page. */
   readonly isPage?: true;
-  /** The browser is sent to this page instead, so that a reload posts nothing. */
+  /** Redirects the browser to this page, so that a reload does not post the form again. */
   readonly location?: string;
-  /** For the log: ids, numbers and states; no payload and no attribute of the user's. */
+  /** Fields for the log: ids, numbers and states, but never a payload or a user's attribute. */
   readonly about?: Readonly<Record<string, unknown>>;
 };
 
 /**
- * Called with the fields of a form. The action must check that its record has not changed since.
+ * Handles a posted form. The action must check that its record has not changed since the page was
+ * rendered.
  */
 export type Action = (view: View, form: URLSearchParams) => Promise<ActionResult>;
 
-/** `what` says what is counted. */
+/** A count beside a menu entry. `what` names the counted items. */
 export type Badge = {
   readonly count: Count | undefined;
   readonly tone: 'bad' | 'wait' | 'plain';
   readonly what: string;
 };
 
-/** A page with what can be done on it. `sections.ts` lists them all. */
+/** A page and its actions. `sections.ts` lists all sections. */
 export type Section = {
-  /** One segment of the address; empty for the start page. */
+  /** The page's URL path segment; empty for the start page. */
   readonly path: string;
   readonly title: string;
   readonly page: Page;
-  /** Its counts in the menu, which are left out while they are 0. */
+  /** The counts beside the page's menu entry. A count of 0 is hidden. */
   readonly badge?: (badges: Badges) => Badge | readonly Badge[];
   /**
-   * By name, such as `fifo.skip`: a form on any page sends `action` with it, by POST and to the
-   * address that it is on.
+   * The actions by name, such as `fifo.skip`. A form on any page runs an action by posting the name
+   * in the field `action` to that page's own URL.
    */
   readonly actions?: Readonly<Record<string, Action>>;
-  /** Those that change nothing and show what is hidden before a click. Who may read may do them. */
+  /** Read-only actions, which reveal data that is hidden until a click. Read access is enough. */
   readonly looks?: Readonly<Record<string, Action>>;
-  /** The page of the menu from which it is reached; one without it stands in the menu itself. */
+  /**
+   * The path of the menu page that leads to this page. If absent, this page has its own menu entry.
+   */
   readonly under?: string;
-  /** Only there where the console runs in the emulator's process. */
+  /** The page exists only if the console runs in the emulator's process. */
   readonly needsEmulator?: true;
 };
