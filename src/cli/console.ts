@@ -75,7 +75,10 @@ export async function runConsole(
   server.closeAllConnections();
 }
 
-/** The console starts during an outage too, and its first page reports failures and warnings. */
+/**
+ * The project and database to announce at the start. Errors are ignored, so that the console also
+ * starts during an outage; its first page then reports failures and warnings.
+ */
 async function placeOf(environment: Environment, flags: DatabaseFlags): Promise<Where> {
   const choice = decideDatabase(environment, flags);
   if (choice.database === 'firestore') return whereIn(environment, undefined);
@@ -91,7 +94,7 @@ async function placeOf(environment: Environment, flags: DatabaseFlags): Promise<
 
 const loopback = ['127.0.0.1', 'localhost', '::1'];
 
-/** A console beyond loopback needs its host names, and either authentication or read-only mode. */
+/** Requires `--allow-host`, and authentication or read-only mode, if `--host` is not loopback. */
 function checkReach({
   host,
   'allow-host': names,
@@ -110,7 +113,8 @@ function checkReach({
 }
 
 /**
- * A project is read-only unless actions are allowed; an emulator holds nothing that could be lost.
+ * The access level for the given flags. A real project is read-only unless `--allow-actions` is
+ * set. An emulator allows actions by default, because it holds no data of value.
  */
 function accessOf(
   { 'read-only': isReadOnly, 'allow-actions': isAllowed }: Values,

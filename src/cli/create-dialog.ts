@@ -8,19 +8,21 @@ import type { Progress } from './progress.ts';
 export type DialogPorts = {
   /** Writes a line to standard error. */
   readonly note?: ((line: string) => void) | undefined;
-  /** `note` and the command's output go to the same file, pipe or terminal. */
+  /** Whether `note` and the command's output go to the same file, pipe or terminal. */
   readonly isOutputShared?: boolean | undefined;
   /** Resolves to the user's answer. Absent without a terminal. */
   readonly prompt?: ((question: string) => Promise<string>) | undefined;
-  /** Receives the members that the JSON of a failure must have too. */
+  /** Receives the fields that are added to JSON output, so that a failure's JSON gets them too. */
   readonly onMembers?: ((members: object) => void) | undefined;
 };
 
 type Options = Readonly<Record<'isJson' | 'mayAsk' | 'showsPlace', boolean>>;
 
 /**
- * The `Dialog` of one command, and a `print` that adds the place and warnings to each line of JSON.
- * @param options `showsPlace`: the command's own output names the place on the same screen
+ * Creates a command's `Dialog`, and a `print` that adds the project, the database and the warnings
+ * to each line of JSON.
+ * @param options `showsPlace`: the command's own output names the project and database on the same
+ *   screen
  */
 export function createDialog(
   progress: Progress,
@@ -33,7 +35,7 @@ export function createDialog(
     onMembers?.(added);
   };
   const warnings: string[] = [];
-  /** With `--json`, the lines that wait for a question. */
+  /** With `--json`, notices are buffered here, and shown only if a question is asked. */
   let untold: string[] | undefined = isJson ? [] : undefined;
   const tell = (line: string) => {
     if (untold) return void untold.push(line);
@@ -51,7 +53,9 @@ export function createDialog(
   const printDelayed = () => {
     for (const line of delayed.splice(0)) printNow(line);
   };
-  /** The place, if the command's output would repeat it. */
+  /**
+   * The line that announced the project and database, so that `print` does not repeat that line.
+   */
   let announced: string | undefined;
   const print = (line: string) => {
     const isRepeated = line === announced;
@@ -101,7 +105,10 @@ export function createDialog(
   return { dialog, print };
 }
 
-/** Scripts look for `fifo` in the suggested commands, so JSON keeps that name of `streams`. */
+/**
+ * Parses a line of JSON output, and renames `streams` to its earlier name `fifo` in suggested
+ * commands, because scripts look for `fifo`.
+ */
 const parsed = (line: string): object =>
   JSON.parse(line, /^\{"(doctor|status|message)"/.test(line) ? withEarlierName : undefined);
 
@@ -110,7 +117,7 @@ const withEarlierName = (key: string, value: unknown) =>
     ? value.replace(/(?<=npx pubsub-toolkit )\S+/, commandKeyOf)
     : value;
 
-/** Ctrl-C and the end of the input are an empty answer. */
+/** Asks a question on the terminal. Ctrl-C and the end of the input count as an empty answer. */
 export function promptOnTerminal(question: string): Promise<string> {
   const lines = createInterface({ input: process.stdin, output: process.stderr });
   return new Promise((resolve) => {

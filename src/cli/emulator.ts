@@ -41,7 +41,7 @@ export async function runEmulator(
   const strict = production || flags.strict === true;
   for (const flag of ['accounts', 'print-permissions'] as const)
     if (flags[flag] && !strict) throw new UsageError(`--${flag} needs --strict`);
-  // `startEmulator` validates them.
+  // `startEmulator` validates the account definitions.
   const definitions = (
     flags.accounts === undefined ? [] : await readJsonArgument('--accounts', flags.accounts)
   ) as readonly AccountDefinition[];
@@ -74,7 +74,7 @@ export async function runEmulator(
     allowedHosts: flags['allow-host'],
   };
   const emulator = await startEmulator(options);
-  // `closed` reports a failure to close.
+  // A failure to close is reported through `emulator.closed`.
   const stop = () => void emulator.close().catch(() => {});
   process.once('SIGTERM', stop);
   process.once('SIGINT', stop);
@@ -107,7 +107,7 @@ export async function runEmulator(
   await emulator.closed;
   if (flags['print-permissions']) {
     print(permissionsOf(emulator, flags.json === true));
-    // A pipe may not have taken all of it yet.
+    // Flush before the exit, because a pipe may not have accepted all output yet.
     await new Promise((flushed) => process.stdout.write('', flushed));
   }
   process.exit(0);
@@ -125,8 +125,8 @@ function permissionsOf(emulator: Emulator, asJson: boolean): string {
 }
 
 /**
- * The variables of the emulator on the given ports, or of the one that uses the data folder; as
- * `gcloud beta emulators … env-init`.
+ * The environment variables for the emulator on the given ports, or for the emulator that uses the
+ * data folder. Similar to `gcloud beta emulators … env-init`.
  */
 async function variablesOf(flags: Invocation<'emulator'>['flags']): Promise<Variables> {
   const folder = flags['data-dir'];

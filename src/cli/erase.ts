@@ -150,8 +150,9 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   let isConfirmed = flags.yes;
   let owners: readonly string[] = [];
   const { consumer, removal } = await withRemovals(call, context, async (removals, runtime) => {
-    // A repeated removal must not reach the consumer that has taken over the subscription, so a
-    // subscription's name works only where the user sees the consumer first.
+    // With `--yes`, the name must be a consumer's. A subscription's name works only if the user
+    // sees the consumer first: a repeated removal could otherwise delete the subscription's new
+    // consumer.
     const consumer = flags.yes ? given : await resolveConsumer(runtime, given);
     const remove = () =>
       removals.consumer(consumer, { isPreview: !isConfirmed, force: flags.force });

@@ -89,7 +89,7 @@ export async function runFifoBulk(
   return isIncomplete(dryRun ? { ...outcome, held: 0 } : outcome) ? 1 : 0;
 }
 
-/** Only for a stream that needs the operator's attention. */
+/** The output line for a stream that needs the operator's attention; otherwise `undefined`. */
 function resultLine({ stream, consumer }: BlockedStream, result: BulkResult): string | undefined {
   const name = `${quoted(stream)}, consumer ${quoted(consumer)}`;
   if (result.kind === 'failed') return `${name}: failed: ${result.why}`;

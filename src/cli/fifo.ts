@@ -190,8 +190,8 @@ function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
 }
 
 /**
- * Scripts of earlier versions always name their consumer, so there an unsafe skip is a warning and
- * not a refusal.
+ * Skips a message. An unsafe skip is refused, but only gets a warning if the consumer was named,
+ * because scripts for earlier versions always name their consumer.
  */
 const skipping =
   (stream: string, seq: number, force: boolean): Act =>
@@ -223,7 +223,7 @@ const statusWithoutDetails = (status: StreamStatus): StreamStatus => ({
 const headOf = ({ stream, consumer, state, diagnosis }: StreamStatus): string =>
   `${quoted(stream)}: ${diagnosis ? stateText(diagnosis) : state}, consumer ${quoted(consumer)}. ${diagnosis?.summary ?? ''}`;
 
-/** One line for each stream, so that the list can be counted and filtered. */
+/** Formats a stream as a single line, so that the list can be counted and filtered. */
 function listLineOf(status: StreamStatus): string {
   const { parked, diagnosis } = status;
   return [

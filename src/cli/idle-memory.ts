@@ -7,15 +7,15 @@ const lookEveryMs = 5_000;
 const busyShare = 0.02;
 
 /**
- * V8 keeps what a busy time took for as long as nothing is allocated after it; this gives it back
- * once the process is idle. Only the command does so: a library must not touch the flags of its
- * host's process.
+ * Returns memory to the system once the process is idle. V8 otherwise keeps the memory of a busy
+ * period until something is allocated again. Only the command calls this function, because a
+ * library must not change the V8 flags of its host process.
  */
 export function returnMemoryWhenIdle(): void {
   limitGarbage();
   setFlagsFromString('--expose-gc');
-  // After a burst, V8 would allocate later calls in the old generation, where each retains its
-  // message until a major collection.
+  // After a burst, V8 would allocate the objects of later calls in the old generation, where each
+  // call would retain its message until a major collection.
   setFlagsFromString('--no-allocation-site-pretenuring');
   keepTicksFast();
   const collect: (options: object) => void = runInNewContext('gc');
@@ -26,7 +26,7 @@ export function returnMemoryWhenIdle(): void {
     if (wasBusy && !isBusy) collect({ type: 'major', execution: 'sync', flavor: 'last-resort' });
     wasBusy = isBusy;
     limitGarbage();
-    // After the collection, which is no work of the emulator.
+    // Measure from after the collection, so that the collection does not count as load.
     before = performance.eventLoopUtilization();
   };
   setInterval(checkIdle, lookEveryMs).unref();
@@ -36,8 +36,9 @@ export function returnMemoryWhenIdle(): void {
 const smallHeapBytes = 64 * 2 ** 20;
 
 /**
- * The C heap stays at its peak, and holds the buffers and page metadata of all garbage. V8 by
- * itself (0) lets its heap grow fourfold before it collects, which only pays where much is alive.
+ * Limits V8's heap growth while the heap is small. The native heap never shrinks, and holds the
+ * buffers and page metadata of all garbage. V8's default (0) lets the heap grow fourfold between
+ * collections, which pays off only with much live data.
  */
 function limitGarbage(): void {
   const oldBytes =
@@ -49,8 +50,9 @@ function limitGarbage(): void {
 const keptTicks = new Set<object>();
 
 /**
- * A collection that finds no tick alive drops the hidden class of Node's tick objects, and V8
- * builds each later one on its slow path, for good. An HTTP/2 call takes many.
+ * Keeps one of Node's tick objects alive. A collection that finds no live tick object drops their
+ * hidden class, and V8 then builds every later tick object on its slow path. Each HTTP/2 call needs
+ * many ticks.
  */
 function keepTicksFast(): void {
   process.nextTick(() => keptTicks.add(executionAsyncResource()));

@@ -1,6 +1,6 @@
 #!/usr/bin/env node
-// Imports nothing, and is written so that old versions of Node can read it: they are told so, in
-// place of an error from somewhere within.
+// This file has no static imports and uses only old syntax, so that an old version of Node prints a
+// clear message instead of an obscure error.
 const least = '22.13';
 
 const [major = 0, minor = 0] = process.versions.node.split('.').map(Number);

@@ -9,9 +9,10 @@ import { commandsOf, type Shell } from './doctor/action-commands.ts';
 export type MessageCommands = Commands & { readonly notes: readonly string[] };
 
 /**
- * The command that runs a message, whatever its state.
- * @param first what the message waits for: itself, or the head of its stream or queue
- * @param diversion the subscription of the topic to which it was diverted, if that is known
+ * The suggested commands that get a message handled, whatever its state.
+ * @param first the problem that holds the message up: its own, or that of the head of its stream or
+ *   queue
+ * @param diversion the subscription of the topic to which the message was diverted, if known
  */
 export function commandsOfMessage(
   { consumer, subscription, topic, replay, diagnosis }: MessageHistory,

@@ -116,7 +116,10 @@ function misuseOfRetry(lives: readonly MessageHistory[], stream: string | undefi
     : undefined;
 }
 
-/** A refusal knows only one dedup record, and so may claim a state that the message is not in. */
+/**
+ * Whether the full diagnosis contradicts a retry's refusal. A refusal is based on a single dedup
+ * record, and so may report the wrong state.
+ */
 const isContradicted = ({ reason }: RetryNowRefusal, { diagnosis }: MessageHistory): boolean =>
   reason === 'unknown' ||
   (reason === 'done' && diagnosis.cause !== 'done') ||
@@ -135,7 +138,7 @@ async function retry(runtime: OpenRuntime, key: string, lives: readonly MessageH
     : { consumer, ...result };
 }
 
-/** The only subscription of the topic to which a message was diverted, if Pub/Sub tells it. */
+/** The subscription of the topic to which a message was diverted, if Pub/Sub lists exactly one. */
 async function diversionOf(runtime: OpenRuntime, { diagnosis }: MessageHistory) {
   if (diagnosis.diversionTopic === undefined) return undefined;
   const topic = (await runtime.pubsub()).topic(diagnosis.diversionTopic);
@@ -153,7 +156,7 @@ function explained(key: string, life: MessageHistory, shell: Shell, diversion: s
   };
   const ordered = { ...subject, ...(orderedAs && { stream: orderedAs }) };
   const own: Problem = { ...ordered, diagnosis };
-  // A parked or queued message moves only once the first one of its stream or queue does.
+  // A parked or queued message moves only after the first message of its stream or queue.
   const head = diagnosis.behind && {
     ...ordered,
     key: diagnosis.queuedBehind?.key ?? key,

@@ -68,8 +68,8 @@ function needsValue(arg: string | undefined, { flags }: CommandDefinition): bool
 }
 
 /**
- * Commander takes any argument as a flag's value, so `redrive --consumer --dry-run` would run for
- * real.
+ * Rejects a flag that is followed by another flag instead of a value. Commander accepts any
+ * argument as a value, so `redrive --consumer --dry-run` would run for real.
  */
 function rejectFlagAsValue(args: readonly string[], definition: CommandDefinition): void {
   const flagLike = definition.allowsDashValues ? /^--/ : /^-./s;
@@ -124,8 +124,8 @@ function createProgram(
     const command = define(program.command(word, { hidden: !group }), definition);
     if (group) command.helpGroup(`${group}:`);
     for (const [verb, verbDefinition] of Object.entries(definition.verbs ?? {})) {
-      // Verbs check their own operands: `streams blocked` ignores one, and the others name the extra
-      // one.
+      // Verbs check their own operands: `streams blocked` ignores an extra operand, and the other
+      // verbs name it in their error.
       const subcommand = define(
         command.command(verb, { hidden: verbDefinition.isSuperseded === true }),
         verbDefinition,
@@ -179,7 +179,10 @@ const commandsWithVerb = (verb: string): string[] =>
     .filter(([, { verbs = {} }]) => Object.hasOwn(verbs, verb))
     .map(([name]) => `${shownNameOf(name)} ${verb}`);
 
-/** Commander's error as one sentence. It quotes arguments, and a URL may hold a password. */
+/**
+ * Rewrites Commander's error as one sentence. Commander quotes arguments, so credentials in a URL
+ * are masked.
+ */
 function usageMessage({ code, message }: CommanderError, name: string): string {
   const verbs = Object.keys(definitionOf(name)?.verbs ?? {}).join(', ');
   if (code === 'commander.help') return `a subcommand is required: one of ${verbs}; see --help`;
@@ -189,7 +192,7 @@ function usageMessage({ code, message }: CommanderError, name: string): string {
     .replace(/^error: /, '')
     .replace(/(:\/\/).*@/, '$1…@')
     .split('\n');
-  // The closest name may be an unrelated command: `relay` for `replay`.
+  // Prefer an exact verb, because Commander may suggest an unrelated command: `relay` for `replay`.
   const meant = code === 'commander.unknownCommand' ? commandsWithVerb(name) : [];
   if (meant.length > 0) return `${problem}; did you mean ${meant.join(' or ')}?`;
   if (suggestion !== undefined) return `${problem}; ${suggestion.replace(/^\(D(.*)\)$/, 'd$1')}`;

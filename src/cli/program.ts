@@ -20,7 +20,7 @@ import { createProgress, type Progress } from './progress.ts';
 type Context = Progress & {
   readonly args: readonly string[];
   readonly environment: Environment;
-  /** Prints a line of JSON without adding the place. */
+  /** Prints a line of JSON without adding the project and database. */
   readonly printExactly: (line: string) => void;
 };
 /** A runner resolves to its exit code; anything but a number means 0. */
@@ -73,8 +73,8 @@ const runners: Runners = {
 };
 
 /**
- * Their output has colours or line breaks. Every line of another command is escaped, since it may
- * hold keys, stream names or errors.
+ * The commands whose output has colours or line breaks. The output of every other command is
+ * escaped, since it may hold keys, stream names or errors.
  */
 const formatsOwnText: readonly CommandName[] = [
   'doctor',
@@ -171,7 +171,8 @@ export async function main(
   const terminal = process.stderr.isTTY
     ? (text: string) => void process.stderr.write(text)
     : undefined;
-  // A script that captures the output may still have the terminal as its input.
+  // Prompt only if all three streams are terminals: a script that captures the output may still
+  // have the terminal as its input.
   const prompt =
     terminal && process.stdout.isTTY && process.stdin.isTTY ? promptOnTerminal : undefined;
   const note = (line: string) => void process.stderr.write(`${line}\n`);
@@ -188,7 +189,7 @@ export async function main(
   const code = await runCli(args, process.env, console.log, options).catch((error: unknown) => {
     const [name = ''] = verbFirst(args);
     const failure = failureOf(error);
-    // Only a usage error has line breaks of its own.
+    // Only a usage error keeps its line breaks. In other errors they are escaped.
     const lines = failure.code === 'USAGE' ? failure.message.split('\n') : [failure.message];
     if (args.slice(0, args.indexOf('--') >>> 0).includes('--json'))
       console.log(printable(JSON.stringify({ error: failure, ...members })));
@@ -198,8 +199,7 @@ export async function main(
       );
     return failsWithOne.includes(commandKeyOf(name)) ? 1 : 2;
   });
-  // A client that cannot reach its service may keep retrying for minutes after the command has
-  // given up.
+  // Exit explicitly, because a client that cannot reach its service may keep retrying for minutes.
   process.stdout.write('', () => process.exit(code));
 }
 

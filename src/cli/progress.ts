@@ -1,15 +1,15 @@
 import type { Clock } from '../shared/core/ports.ts';
 
 export type Progress = {
-  /** From now on it is told what goes on, once that has taken two seconds. */
+  /** Starts an activity. Its progress line appears once the activity has taken two seconds. */
   begin(what: string): void;
-  /** How far it has come. */
+  /** Sets the current step, which the progress line shows. */
   say(step: string): void;
-  /** A line of the command's own output, above what is told of its progress. */
+  /** Prints a line of the command's own output above the progress line. */
   print(line: string): void;
   /** Removes the progress line until its next update. */
   clear(): void;
-  /** Shows no progress during the work, such as a question. */
+  /** Hides the progress line while `work` runs, for example during a question. */
   suspend<T>(work: () => Promise<T>): Promise<T>;
   end(): void;
 };
@@ -17,7 +17,7 @@ export type Progress = {
 export type ProgressParts = {
   readonly clock: Clock;
   readonly print: (line: string) => void;
-  /** Writes to a person's screen; without one nothing is told. */
+  /** Writes to the terminal. If absent, no progress is shown. */
   readonly terminal: ((text: string) => void) | undefined;
 };
 
@@ -25,7 +25,7 @@ const patienceMs = 2_000;
 const everyMs = 1_000;
 const clearLine = '\r\u001b[K';
 
-/** One line on the terminal that changes in its place, and is gone in the end. */
+/** Creates a progress line that is updated in place on the terminal, and erased at the end. */
 export function createProgress({ clock, print, terminal }: ProgressParts): Progress {
   let [what, step] = ['', ''];
   let fromMs = 0;

@@ -6,9 +6,10 @@ import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
 
 /**
- * Publishes what dead publishers and transactions left and creates missing tasks, until SIGTERM or
- * SIGINT; then finishes what is in flight and releases its streams. On Postgres it also releases
- * the delayed messages that wait in the database. Prints each pass that did something.
+ * Publishes the outbox entries that transactions and crashed publishers left, and creates missing
+ * tasks. On Postgres, also releases the delayed messages that wait in the database. Prints each
+ * pass that did something. On SIGTERM or SIGINT, finishes the work in flight and releases its
+ * streams.
  *
  * @returns the exit code: 1 if `--once` left something that it could not publish
  */
@@ -24,8 +25,8 @@ export async function runRelay(
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   const relay = async (runtime: OpenRuntime) => {
     const { pubsub, relayOnce, runBackground, delays, projectGuard, log } = runtime;
-    // Loading the client blocks the process, so with little CPU it would make the database calls of
-    // a pass time out.
+    // Load the client before the first pass. Loading blocks the process, so with little CPU the
+    // pass's database calls would time out.
     await pubsub();
     if (allowed.length > 0) await projectGuard.allow(allowed);
     if (once) {
@@ -34,7 +35,8 @@ export async function runRelay(
       report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
       return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
-    // A relay has no registration that shows since when its project uses the database.
+    // Record the project here, because a relay has no registration that would show since when its
+    // project has used the database.
     if (config.postgres)
       await projectGuard.join().catch(logFailure(log, 'debug', 'project not recorded'));
     const background = await runBackground(report);

@@ -61,7 +61,7 @@ export async function runRestored(
         ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
     }
-    // The check seeks there and back, so Ctrl-C must wait for its end.
+    // The check seeks the subscriptions and then seeks them back, so Ctrl-C must wait for its end.
     if (seekMs !== undefined)
       await untilInterrupted(async (signal) => {
         await restore.refuseTimeAfterBackup(subscriptions, seekMs);
@@ -86,7 +86,8 @@ export async function runRestored(
           'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
-      // A plain seek would ack the backlog that this command has declined to pass.
+      // Suggest this command again, because a plain seek would ack the backlog that it declined to
+      // skip.
       hasSeekFailed &&
         toRun(afterFailedSeek, 'restored', { seek: seekMs === undefined || flags.seek }),
       ...(seeks ? [...registered].flatMap(keysElsewhere) : []),
@@ -109,7 +110,10 @@ function seekTimeOf(text: string): number {
   throw new UsageError(`--seek is ${text}, which is in the future; it must be before the backup`);
 }
 
-/** Other commands fall back to Firestore with a warning, which may be another service's database. */
+/**
+ * Refuses the fallback to Firestore, which may be another service's database. Other commands fall
+ * back with a warning.
+ */
 function rejectFallback(environment: Environment): void {
   const choice = decideDatabase(environment);
   if (choice.database === 'postgres' || choice.warning)
@@ -118,7 +122,10 @@ function rejectFallback(environment: Environment): void {
     );
 }
 
-/** Unknown queues or an unreachable Cloud Tasks must not hide what the other steps have done. */
+/**
+ * Repairs the tasks of delayed messages. Unknown queues or an unreachable Cloud Tasks are reported
+ * in the result, so that they do not hide what the other steps have done.
+ */
 async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   try {
     const delays = await operatorOf(runtime).delays.commands();
@@ -137,7 +144,10 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
   }
 }
 
-/** A dump names the project of the original database, also in a restore drill. */
+/**
+ * Warns or throws if the project was taken from the database. A dump names the original database's
+ * project, even when it is restored into a copy for a drill.
+ */
 function checkInferredProject(
   call: Invocation<'restored'>,
   { config: { projectId }, log }: OpenRuntime,

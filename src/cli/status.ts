@@ -20,7 +20,7 @@ import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/
 import { withShell } from './doctor/with-shell.ts';
 import { ageText } from './redrive/table.ts';
 
-/** The reads of one page of the overview. */
+/** The read budget for one page of the overview. */
 const reads = 1_000;
 
 /**
@@ -105,7 +105,7 @@ function withBlocked(row: OverviewRow, { blocked }: Attention): StatusRow {
   return { ...row, blocked: lengthOf(own), oldestAtMs: oldestWithBlocked(row, own ?? []) };
 }
 
-/** The columns of counts, by their fields. */
+/** The headings of the count columns, by field name. */
 const countTitles = {
   running: 'running',
   retrying: 'retrying',
@@ -126,7 +126,7 @@ const overlapLines = (rows: readonly StatusRow[]): string[] => [
     : []),
 ];
 
-/** `?` is a count that cannot be read, and `+` a lower bound. */
+/** Formats a count: `?` if it could not be read, and a trailing `+` if it is a lower bound. */
 const countText = (counted: Count | undefined): string =>
   counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?';
 

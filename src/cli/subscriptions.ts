@@ -81,7 +81,8 @@ function actOf(call: Invocation<'subscriptions'>, name: string): Act {
       const isKnown = (await commands.consumersOf(name)).length > 0;
       await confirm(call, async () => {
         const preview = await commands.skipLost(name, { beforeMs, dryRun: true });
-        // The answer covers no message that is published while the question is open.
+        // Fix the cut-off now, so that the confirmation covers no message published during the
+        // prompt.
         beforeMs = preview.beforeMs;
         return [...warningLines(preview), effectOf('would', preview)];
       });

@@ -3,7 +3,7 @@ import type { OutOfOrder } from '../../shared/core/diagnosis.ts';
 import type { Location } from '../command-line/location.ts';
 import { fixLines, locatedAll } from './printed-commands.ts';
 
-/** The warning before a retry that changes the order, and the commands that keep it. */
+/** Warns that a retry changes the message order, and lists the commands that preserve the order. */
 export const orderLines = (
   orders: readonly (OutOfOrder | undefined)[],
   location: Location,

@@ -3,7 +3,7 @@ import type { ShownFailure, Subject } from '../../shared/core/diagnosis.ts';
 import { type Location, located } from '../command-line/location.ts';
 
 export type Commands = {
-  /** Of the recommended action. */
+  /** The shell command of the recommended action. */
   readonly command: string | undefined;
   readonly otherCommands: readonly { readonly action: string; readonly command: string }[];
 };
@@ -14,7 +14,7 @@ export const locatedAll = (
 ): Commands['otherCommands'] =>
   commands.map(({ action, command }) => ({ action, command: located(command, location) }));
 
-/** The command that prints an error's text, if that is stored and the output omits it. */
+/** The command that prints an error's text, if the text is stored but omitted from this output. */
 export function errorCommandsOf(
   failure: ShownFailure | undefined,
   { consumer, stream, key, letterId }: Subject & { readonly letterId?: string },
@@ -34,7 +34,7 @@ const verbs: Readonly<Record<string, string>> = {
   'resume-all': "resume the consumer's streams with any error",
 };
 
-/** For the commands that are no alternative to the recommended one, or not by themselves. */
+/** Labels for commands that are extra steps, and not alternatives to the recommended command. */
 const labels: Readonly<Record<string, string>> = {
   'show-error': 'To see the error’s text',
   rewind: 'To rewind the stream before the replay',
@@ -43,7 +43,10 @@ const labels: Readonly<Record<string, string>> = {
   'list-letters': 'To list the dead letters',
 };
 
-/** Only the recommended command has a line to itself. */
+/**
+ * Formats the details and commands of a fix. The recommended command gets a line of its own, and
+ * each other command follows a label.
+ */
 export const fixLines = ({
   details = [],
   command,

@@ -14,7 +14,7 @@ export const databaseFlagsOf = (flags: DatabaseFlagValues): PlaceFlags => ({
   schema: flags['database-schema'],
 });
 
-/** `--project` takes the place of GOOGLE_CLOUD_PROJECT. @throws UsageError */
+/** Overrides GOOGLE_CLOUD_PROJECT with `--project`. @throws UsageError */
 export function withProjectFlag(environment: Environment, project: unknown): Environment {
   if (typeof project !== 'string') return environment;
   if (!/^\w[\w.:-]*$/.test(project))

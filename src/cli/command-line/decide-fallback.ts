@@ -17,8 +17,9 @@ type DatabaseCommandName =
 export type DatabaseCall = { [One in DatabaseCommandName]: Invocation<One> }[DatabaseCommandName];
 
 /**
- * Whether a call writes. While the database at DATABASE_URL is down or full, such a call falls back
- * to Firestore only if it finds its subject there, because that Firestore may be another service's.
+ * Whether a call writes. While the database at DATABASE_URL is down or full, a writing call falls
+ * back to Firestore only if the data to change is there, because that Firestore database may belong
+ * to another service.
  */
 export function changesData({ name, verb, flags, dialog }: DatabaseCall): boolean {
   if ('dry-run' in flags && flags['dry-run']) return false;
@@ -31,7 +32,7 @@ export function changesData({ name, verb, flags, dialog }: DatabaseCall): boolea
       return flags.yes || dialog?.ask !== undefined;
     case 'dead-letters':
       return verb !== 'groups' && verb !== 'list' && verb !== 'show';
-    // `message --retry` writes, but fails by itself if it finds no message.
+    // `message --retry` writes, but needs no such check, because it fails if it finds no message.
     case 'message':
     case 'status':
       return false;

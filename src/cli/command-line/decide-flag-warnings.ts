@@ -6,8 +6,8 @@ type Call = Pick<Invocation<CommandName>, 'name' | 'verb'> & {
 };
 
 /**
- * The flags that select what a command works on. A user who repeats such a flag means a list,
- * whereas a script repeats other flags to override its own defaults.
+ * The flags that select what a command works on, and that get a warning if repeated. A user who
+ * repeats such a flag intends a list, whereas scripts repeat other flags to override defaults.
  */
 const selectingFlags = [
   'consumer',
@@ -24,7 +24,9 @@ const selectingFlags = [
   'number',
 ];
 
-/** The flags of `streams` that name a position. Every verb accepts them all, for older scripts. */
+/**
+ * The flags of `streams` that name a position. Every verb accepts all of them, for older scripts.
+ */
 const positionFlags = ['number', 'from', 'to', 'epoch'];
 
 const positionAdvice: Readonly<Record<string, string>> = {
@@ -35,7 +37,9 @@ const positionAdvice: Readonly<Record<string, string>> = {
   resume: 'resume continues at the blocked message; to pass that message, use streams skip',
 };
 
-/** Warnings about flags that a command accepts, but does not follow as their author means. */
+/**
+ * Warnings about flags that a command accepts, but that do not have the effect the user intends.
+ */
 export function flagWarningsOf(call: Call, args: readonly string[]): readonly string[] {
   const { name, verb = '', flags } = call;
   const { flags: defined = {}, hidden = [] } = definitionOf(name, call.verb) ?? {};

@@ -5,17 +5,19 @@ export type Flag = {
   readonly default?: string;
   /** The value's placeholder in help. */
   readonly value?: string;
-  /** Makes the value optional: the value of the flag when it is given alone. */
+  /**
+   * The flag's value if the flag is given without a value. Setting this makes the value optional.
+   */
   readonly bare?: string;
   readonly about: string;
-  /** Offered by completion; the command validates the value itself. */
+  /** The values that shell completion offers. The command validates the value itself. */
   readonly choices?: readonly string[];
 };
 export type Flags = Readonly<Record<string, Flag>>;
 
 export type CommandDefinition = {
   readonly about: string;
-  /** The name in help and in the manual. The command's key is accepted too. */
+  /** The command's name in help and in the manual. Its key in `commands` is accepted too. */
   readonly shownAs?: string;
   /** A superseded verb: it works, but the help of its command omits it. */
   readonly isSuperseded?: true;
@@ -1234,7 +1236,7 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
 
 export type CommandName = keyof typeof commands;
 
-/** The key in `commands` for either spelling of a command. */
+/** The key in `commands` for a command that is given by its key or by its `shownAs` name. */
 export const commandKeyOf = (word: string): string =>
   Object.entries<CommandDefinition>(commands).find(([, { shownAs }]) => shownAs === word)?.[0] ??
   word;

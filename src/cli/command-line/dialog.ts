@@ -3,8 +3,8 @@ import type { Log } from '../../shared/core/ports.ts';
 import type { Where } from './place.ts';
 
 /**
- * What a command tells and asks its user, apart from its result. With `--json`, standard error gets
- * these lines only if the user is asked, because a script may read both outputs as one.
+ * A command's notices and questions to the user, separate from its result. With `--json`, notices
+ * go to standard error only before a question, because a script may merge both outputs.
  */
 export type Dialog = {
   /** Names the project and database on standard error, and in each later line of JSON. */
@@ -14,7 +14,9 @@ export type Dialog = {
   warnOfUnknown(name: UnknownName, text: string): void;
   /** Logs a warning, or with `--json` adds it to `warnings` in each later line. */
   warn(text: string, log: Pick<Log, 'warn'>): void;
-  /** Delays the work's last line of JSON until its end, so that the line has every warning. */
+  /**
+   * Holds back the last line of JSON until `work` ends, so that the line includes every warning.
+   */
   withLateWarnings<T>(work: () => Promise<T>): Promise<T>;
   /** Shows the effects and asks whether to continue. Absent without a terminal, and with `--yes` or `--dry-run`. */
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
@@ -31,8 +33,8 @@ export const warn = (
 export class Declined extends Error {}
 
 /**
- * In a terminal, asks before a change that cannot be undone.
- * @param preview describes the effects; without any, nothing is asked
+ * In a terminal, asks for confirmation before a change that cannot be undone.
+ * @param preview returns the effects; if there are none, nothing is asked
  * @returns whether the user was asked and has agreed
  * @throws Declined
  */

@@ -9,7 +9,7 @@ import { warn } from './dialog.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { commandLog, withRuntime } from './with-runtime.ts';
 
-/** Explains an empty result to a user who may have forgotten DATABASE_URL. It never rejects. */
+/** Warns that Firestore is empty, in case the user has forgotten DATABASE_URL. Never rejects. */
 export async function warnIfEmpty(
   call: Pick<DatabaseCall, 'dialog'>,
   config: Config,
@@ -28,7 +28,8 @@ export async function warnIfEmpty(
 
 /**
  * `withRuntime` for a command that shows or changes the stored data of services.
- * @param run calls `warnIfUnused` before it prints advice; otherwise that warning comes last
+ * @param run may call `warnIfUnused` to print the empty-database warning before its own advice;
+ *   otherwise the warning is printed last
  */
 export function withStoredData<T>(
   call: DatabaseCall,

@@ -15,7 +15,9 @@ export const portsOf = (
   tasks: whole('--tasks-port', flags['tasks-port'], 65_535),
 });
 
-/** For `emulator env --data-dir`. */
+/**
+ * Saves the emulator's variables in its data folder, where `emulator env --data-dir` reads them.
+ */
 export const saveVariables = (dataDir: string, variables: Environment): void =>
   writeFileSync(join(dataDir, addressFile), JSON.stringify(variables));
 

@@ -1,6 +1,9 @@
 const signals = ['SIGINT', 'SIGTERM'] as const;
 
-/** The first signal lets the work end cleanly. A second ends the process. */
+/**
+ * Runs `work` with an abort signal. The first interrupt aborts the signal, so that the work can end
+ * cleanly. A second interrupt ends the process.
+ */
 export async function untilInterrupted<T>(work: (signal: AbortSignal) => Promise<T>): Promise<T> {
   const interrupted = new AbortController();
   const stop = () => {

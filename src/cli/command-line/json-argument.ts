@@ -9,9 +9,9 @@ export const readFileArgument = (path: string): Promise<Uint8Array> =>
   path === '-' ? buffer(process.stdin) : readFile(path);
 
 /**
- * Reads the JSON file that a flag names, however it was saved.
+ * Reads the JSON file that a flag names. Accepts UTF-8, UTF-16, comments and trailing commas.
  * @param path `-` for standard input
- * @throws UsageError, which does not quote the file: it may hold secrets
+ * @throws UsageError, which does not quote the file, because the file may hold secrets
  */
 export async function readJsonArgument(flag: string, path: string): Promise<unknown> {
   try {

@@ -7,8 +7,8 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { type DatabaseFlagValues, databaseFlagsOf, type PlaceFlags } from './database-flags.ts';
 
 /**
- * What a printed command needs beyond the variables of the shell, to reach the same data as the
- * command that printed it. Both may be empty.
+ * The variables and flags that a suggested command needs, beyond the shell's environment, to reach
+ * the same data as the current command. Both may be empty.
  */
 export type Location = {
   readonly variables?: string | undefined;
@@ -26,13 +26,13 @@ export const databaseWordsOf = (address: PostgresAddress | undefined, given: Pla
     ...(address && given.schema !== undefined ? [`--database-schema ${address.schema}`] : []),
   ].join(' ');
 
-/** The location of a command that was given these flags. */
+/** The `Location` that repeats this command's project and database flags. */
 export const locationOf = (
   { postgres }: { readonly postgres: PostgresAddress | undefined },
   flags: DatabaseFlagValues,
 ): Location => ({ flags: databaseWordsOf(postgres, databaseFlagsOf(flags)) });
 
-/** Adds the location to a command of the toolkit, and leaves any other as it is. */
+/** Adds a location's variables and flags to a toolkit command. Other commands are unchanged. */
 export const located = (command: string, { variables, flags }: Location): string =>
   command.replace(
     /^(\w+=\w+ )?npx pubsub-toolkit ((streams|delay|dead-letters|consumer|subscriptions) )?[\w-]+/,

@@ -5,7 +5,10 @@ import { quoted } from '../../shared/core/quoted.ts';
 import { UsageError } from './failure.ts';
 import { withRuntime } from './with-runtime.ts';
 
-/** A command that changes data must not guess among several consumers. */
+/**
+ * Returns the only match, and throws if there are several: a command that changes data must not
+ * guess the consumer.
+ */
 function onlyConsumer(given: string, found: readonly string[]): string {
   if (found.length > 1)
     throw new UsageError(

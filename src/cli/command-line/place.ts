@@ -8,7 +8,7 @@ type Located = Pick<Config, 'projectId' | 'postgres'> & {
   readonly emulators: Pick<Config['emulators'], 'pubsub' | 'firestore'>;
 };
 
-/** The project and database that a command looks at. It holds no password. */
+/** Describes the project and database that a command uses. The result holds no password. */
 export function whereOf({ projectId, settings, postgres, emulators }: Located) {
   const database = postgres
     ? {

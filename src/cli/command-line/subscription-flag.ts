@@ -1,7 +1,7 @@
 import { idRule, subscriptionName } from '../../shared/core/names.ts';
 import { UsageError } from './failure.ts';
 
-/** The optional name of a dead-letter subscription. @throws UsageError */
+/** Validates the optional name of a dead-letter subscription. @throws UsageError */
 export function checkSubscriptionFlag(given: string | undefined): void {
   if (given === '')
     throw new UsageError(

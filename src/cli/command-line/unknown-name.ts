@@ -6,7 +6,10 @@ import type { DatabaseCall } from './decide-fallback.ts';
 
 type Finding = Promise<UnknownName | undefined>;
 
-/** The name in a call that the database does not know. `subscriptions` and `status` check their own. */
+/**
+ * Finds a name in the command's arguments that the database does not know. `subscriptions` and
+ * `status` check their names themselves.
+ */
 export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): Finding {
   const [operand] = call.operands;
   const { CONSUMER } = runtime.config.settings;
@@ -35,7 +38,7 @@ export async function unknownNameOf(runtime: OpenRuntime, call: DatabaseCall): F
   }
 }
 
-/** @param name of a consumer, or of its subscription */
+/** @param name the name of a consumer or of its subscription */
 export async function unknownOwner(runtime: OpenRuntime, name: string | undefined): Finding {
   if (!name) return undefined;
   const [latest] = consumersNamed(name, (await runtime.registry()).subscriptions);

@@ -28,7 +28,10 @@ const withoutProbes = (config: Config): Config => ({
   preset: { ...config.preset, writesProbes: false },
 });
 
-/** Whether a call may publish, seek or change a task. `restored` has a stricter check of its own. */
+/**
+ * Whether a call may publish, seek or change a task. Excludes `restored`, which has a stricter
+ * check.
+ */
 const mayReachProject = (call: DatabaseCall): boolean =>
   changesData(call) &&
   call.name !== 'restored' &&
@@ -36,9 +39,9 @@ const mayReachProject = (call: DatabaseCall): boolean =>
   call.verb !== 'pause';
 
 /**
- * The opening step of a command: chooses the database by flags and variables, and names it. The runtime
- * fills the other missing settings from the registry: see `resolveSettings`. A dry run writes no
- * probe record.
+ * The first step of a command: chooses the database from flags and variables, and announces the
+ * choice. The runtime fills other missing settings from the registry: see `resolveSettings`. A dry
+ * run writes no probe record.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function commandConfig(
@@ -77,7 +80,7 @@ export async function commandConfig(
     );
   return {
     ...('dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config),
-    // A relay keeps running.
+    // A relay runs for a long time, so it must not cache the registry.
     keptRegistries: call.name === 'relay' ? undefined : new Map(),
   };
 }

@@ -44,8 +44,8 @@ type Call = Invocation<'dead-letters'>;
 /** `say` reports progress on a terminal. */
 type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
 /**
- * Checks the command line, before anything is opened. Its result runs the verb, and resolves to the
- * exit code.
+ * Validates the command line before any connection is opened. Returns a function that runs the verb
+ * and resolves to the exit code.
  */
 type Runner = (
   call: Call,
@@ -106,7 +106,9 @@ const groups: Runner =
 const missingIndex = () =>
   invalid('an index of ptk-dead-letters is missing or still being built; doctor prints the fix');
 
-/** `undefined` for a group without dead letters. */
+/**
+ * Resolves a choice to the dead letters to act on; `undefined` if the group has no dead letters.
+ */
 async function targetOf(
   search: DeadLetterSearch,
   choice: Choice,
@@ -177,7 +179,10 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
   };
 };
 
-/** What the retry of a selection means for the order. @param causes its groups, if they were read */
+/**
+ * Finds how retrying the selected dead letters would change the message order.
+ * @param causes the selection's groups, if they were already read
+ */
 async function ordersOf(
   search: DeadLetterSearch,
   of: DeadLetterSelection | CauseRange,

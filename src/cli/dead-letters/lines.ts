@@ -32,7 +32,7 @@ export const lettersText = (count: number | Count): string =>
 
 const groupWidths = [12, 7, 24, 14, 6, 6] as const;
 
-/** What precedes the latest error of a group that was not split by cause. */
+/** The text before the latest error of a group that was not split by cause. */
 export const unsplitText = ({ causeCount }: DeadLetterGroup): string =>
   causeCount === undefined ? 'too many to compare their causes' : `${causeCount} different causes`;
 
@@ -56,7 +56,7 @@ function groupTable(groups: readonly DeadLetterGroup[], nowMs: number): string[]
 
 const mostDiscardLines = 100;
 
-/** What a discard will delete. */
+/** Lists the groups of dead letters that a discard will delete. */
 export function discardLines(groups: readonly DeadLetterGroup[], nowMs: number): string[] {
   if (groups.length === 0) return [];
   const rest = groups.slice(mostDiscardLines);
@@ -142,7 +142,7 @@ function errorHeader({ failure }: DeadLetterRow): string {
   return lacksText(failure) ? 'last error (errorDetails stores its text)' : 'last error';
 }
 
-/** @param first the first dead letter of the list */
+/** @param first the list's first dead letter, which determines the heading of the error column */
 export const letterHeader = (first: DeadLetterRow): string =>
   row(letterWidths, ['id', 'subscription', 'reason', 'age', 'attempts', 'key'], errorHeader(first));
 
@@ -155,7 +155,7 @@ export const letterLine = (letter: DeadLetterRow, nowMs: number): string => {
   ).trimEnd();
 };
 
-/** @param withDetails with the message and stack of the error, where the service stores them */
+/** @param withDetails includes the error's message and stack, if the service stores them */
 export function letterJson(letter: DeadLetterRow, withDetails = false) {
   const { id, state, key, consumer, subscription, stream, seq, reason, detail, attempts, failure } =
     letter;
@@ -226,7 +226,7 @@ export function letterLines(letter: DeadLetterRow): string[] {
   ];
 }
 
-/** @param isOutdated its message has been handled */
+/** @param isOutdated whether the dead letter's message has since been handled */
 export function retryLines(
   { id, state, outOfOrder }: DeadLetterRow,
   isOutdated: boolean,
@@ -241,7 +241,7 @@ export function retryLines(
 
 type Body = Pick<Message, 'data' | 'attributes'>;
 
-/** Data that is no UTF-8 is in base64. */
+/** A message body as JSON. Data that is not valid UTF-8 is encoded as base64. */
 export function bodyJson({ data, attributes }: Body) {
   const bytes = Buffer.from(data);
   const isText = Buffer.from(bytes.toString()).equals(bytes);

@@ -27,10 +27,10 @@ import { planQueues } from './plan.ts';
 type Report = (answer: object, lines: readonly string[]) => void;
 
 /**
- * Shows and changes what is delayed.
+ * Shows and changes delayed messages.
  * @returns the exit code: 1 if the command was refused, or something is wrong: a queue does not
- * run, a message is overdue, a release fails, a repair failed or must be repeated, or too few
- * queues were given
+ *   run, a message is overdue, a release fails, a repair failed or must be repeated, or too few
+ *   queues were given
  */
 export async function runDelay(
   invocation: Invocation<'delay'>,
@@ -75,7 +75,8 @@ export async function runDelay(
 }
 
 /**
- * Refuses before anything is changed if neither variables nor the registry say enough.
+ * Throws, before anything is changed, if a setting that the verb needs is in neither the
+ * environment nor the registry.
  * @throws INVALID_SETTINGS
  */
 export async function checkSettings(
@@ -94,7 +95,8 @@ export async function checkSettings(
       `TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`,
     );
   if (verb !== 'repair' || registry.delays.length > 0) return;
-  // With a registry, a repair goes on and lists the messages whose service it does not know.
+  // Reached only if no service has registered delays. Otherwise a repair continues, and lists the
+  // messages whose service is unknown.
   for (const queue of delays.namedQueues) releaseOf(queue);
   const mismatch = await operatorOf(runtime).delays.queueMismatch();
   if (mismatch) throw invalid(mismatch);
@@ -132,7 +134,7 @@ async function execute(
       return 0;
     }
     case 'cancel': {
-      // An id that was mistyped is cancelled too, so the answer says whether it was known.
+      // Cancelling a mistyped id succeeds too, so the output says whether the id was known.
       const wasKnown = wasScheduled(await delays.get(command.id));
       const { outcome } = await delays.cancelSeen(command.id, command);
       if (outcome === 'tooLate') return refused(command.id, outcome, lineOfTooLate(command.id));

@@ -5,7 +5,7 @@ import type { Invocation } from '../command-line/invocation.ts';
 
 const states: readonly DelayState[] = ['pending', 'releasing', 'fired', 'cancelled'];
 const defaultHours = 24;
-/** Lateness is kept for little longer than a week. */
+/** The limit of `--hours`. Lateness statistics are kept for only slightly more than a week. */
 const mostHours = 7 * 24;
 const mostPerSecond = 1_000_000;
 const mostQueues = 10_000;
@@ -16,7 +16,7 @@ export type DelayCommand = { readonly json: boolean } & (
   | ConnectedCommand
 );
 
-/** A command that asks the services. */
+/** A `delay` command that needs a connection, which is every verb except `plan`. */
 export type ConnectedCommand =
   | { readonly verb: 'status'; readonly hours: number }
   | { readonly verb: 'repair' }
@@ -31,8 +31,8 @@ export type ConnectedCommand =
     };
 
 /**
- * Validates the operands and flags of a verb; throws an error that names the invalid one and the
- * allowed values.
+ * Validates the operands and flags of a verb. An error names the invalid argument and the allowed
+ * values.
  */
 export const delayCommandOf = (invocation: Invocation<'delay'>): DelayCommand => ({
   ...commandOf(invocation),
@@ -52,7 +52,7 @@ function commandOf({ verb, operands, flags }: Invocation<'delay'>) {
       };
     case 'reschedule': {
       const id = idOf(verb, operands);
-      // A duration counts from the database's clock.
+      // `now` becomes a zero duration, so that the database's clock decides the time.
       const at = flags.at === 'now' ? 'PT0S' : flags.at;
       if (at === undefined) throw new UsageError('reschedule needs --at');
       dueTimestampOf({ at }, 0);

@@ -44,7 +44,7 @@ export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus):
 const atMost = (boundMs: number | null): string =>
   boundMs !== null && Number.isFinite(boundMs) ? `${boundMs} ms` : 'more than a day';
 
-/** What the commonest causes mean for a release. */
+/** Advice for the most common causes of a failed release. */
 const hints: Readonly<Record<string, string>> = {
   NOT_FOUND: 'check that the topic exists',
   PERMISSION_DENIED: "check that the release service's account may publish to the topic",
@@ -152,7 +152,7 @@ export function lineOfStoppedQueue({
   );
 }
 
-/** What a command that changed nothing says about its id. */
+/** The messages of a refused command, by outcome. */
 export const refusals = {
   unknown: (id: string) => `refused: no delayed message has the id ${quoted(id)}`,
   cancelled: (id: string) => `refused: ${quoted(id)} is cancelled`,
@@ -161,7 +161,7 @@ export const refusals = {
     `refused: ${quoted(id)} has a different generation now; "delay get" shows it`,
 } as const;
 
-/** A cancel that is too late for an occurrence has still ended those that were to follow. */
+/** A cancel that is too late for the current occurrence still ends all later occurrences. */
 export const lineOfTooLate = (id: string): string => `${refusals.tooLate(id)}; it will not recur`;
 
 export const lineOfCancelled = (id: string, wasKnown: boolean): string =>

@@ -1,9 +1,9 @@
-/** What a queue dispatches a second at most (`docs/internals/facts.md` C.5). */
+/** A queue's maximum dispatches per second (`docs/internals/facts.md` C.5). */
 const queuePerSecond = 500;
-/** Digests spread unevenly, and a burst needs room. */
+/** The planned load of a queue. Hashing spreads tasks unevenly, and bursts need headroom. */
 const usedShare = 0.8;
 
-/** How many queues dispatch so many messages a second. */
+/** The number of queues needed to dispatch `perSecond` messages per second. */
 export const queuesFor = (perSecond: number): number =>
   Math.max(1, Math.ceil(perSecond / (queuePerSecond * usedShare)));
 
@@ -12,21 +12,21 @@ export type QueuePlan = {
   readonly needed: number;
   readonly queues: number;
   readonly isEnough: boolean;
-  /** What a queue dispatches on average, and at most. */
+  /** The average dispatch rate of one queue. The next field is the maximum. */
   readonly perQueuePerSecond: number;
   readonly mostPerQueuePerSecond: number;
   /**
-   * The share that one more queue takes of what is scheduled from then on; what is scheduled
-   * already stays where it is.
+   * The share of newly scheduled messages that an additional queue would take. Messages that are
+   * already scheduled stay in their queues.
    */
   readonly shareOfAnother: number;
-  /** One for each dispatch; a wait beyond `hopMs` takes one more for each. */
+  /** One request per dispatch. A delay longer than `hopMs` needs an extra request for each hop. */
   readonly requestsPerDay: number;
 };
 
 /**
- * What so many messages a second need of queues and of App Engine.
- * @param queues by default as many as are needed
+ * Plans the queues and App Engine requests for `perSecond` delayed messages per second.
+ * @param queues defaults to the number of queues needed
  */
 export function planQueues(perSecond: number, queues = queuesFor(perSecond)): QueuePlan {
   const needed = queuesFor(perSecond);

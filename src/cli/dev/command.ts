@@ -24,7 +24,7 @@ export async function runDev(
   const ports = portsOf(flags);
   const host = parseHost(flags.host);
   const given = parseRoutes(flags.route, ports, host);
-  // The listeners stay, because npx forwards a Ctrl-C that this process has received already.
+  // The listeners are never removed, because npx forwards a Ctrl-C that has already arrived here.
   const signalled = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
   const pushLimits = createPushLimits();
   const options = {
@@ -82,13 +82,14 @@ function warnOfRoutes(routes: readonly Route[], log: Log): void {
 
 function replaceEnvironment(env: Environment, noProxy: string): void {
   for (const name of Object.keys(process.env)) if (!isKept(name)) delete process.env[name];
-  // With NODE_USE_ENV_PROXY, `fetch` and the sinks have read their proxy already.
+  // With NODE_USE_ENV_PROXY, `fetch` and the sinks have already read the proxy variables, so only
+  // `no_proxy` can exempt hosts.
   Object.assign(process.env, env, { no_proxy: noProxy });
 }
 
 /**
- * The deployables' warnings and errors. A failed sink call has its own line, and work that a stop
- * interrupts is expected: the next run repeats it.
+ * The log for the deployables' warnings and errors. Omits failed sink calls, which have their own
+ * output line, and work that a shutdown interrupts, which the next run repeats.
  */
 function warningLog(isJson: boolean, stopping: Promise<unknown>): Log {
   const log = (isJson ? lineLog : terminalLog)((text) => process.stderr.write(text), 'warn');

@@ -6,11 +6,11 @@ import { delayOptions } from '../../shared/delay/options.ts';
 import type { Route } from './decide-routes.ts';
 import { localQueue, type Resources } from './resources.ts';
 
-// What the Terraform module deploys for routes and the delay function, with shorter waits.
+// Mirrors the Terraform module's deployment of routes and the delay function, with shorter waits.
 
 export const project = 'local';
 export const delay = { name: 'ptk-delay', topic: 'ptk-delayed' } as const;
-/** The pushes that a function takes at once. */
+/** The number of pushes that a function handles concurrently. */
 export const concurrency = 20;
 export const tickMs = 5_000;
 
@@ -21,7 +21,10 @@ const retentionSeconds = 604_800;
 const ackDeadlineSeconds = requestSecondsFor(Number(routeDefaults.SINK_TIMEOUT_MS));
 
 const delayQueue = localQueue(project, delay.name);
-/** With the default queue of `connect`, whose publishers may exit before their messages are due. */
+/**
+ * The queues whose tasks `dev` releases. Includes the default queue of `connect`, whose publishers
+ * may exit before their messages are due.
+ */
 export const releasedQueues = [delayQueue, localQueue(project, 'ptk')];
 
 const retryQueueOf = (name: string) => localQueue(project, `${name}-retries`);
@@ -39,7 +42,7 @@ const settingsOf = (name: string) => ({
   ...shortLeases(leaseMs),
   DELAY_LEASE_MS: String(delayOptions.leaseMs.min),
   DEAD_LETTER_TOPIC: deadLetterTopicOf(name),
-  // All deployables start at once, in the process of the emulator that they check.
+  // A long timeout, because all deployables start at once and share a process with the emulator.
   PROBE_TIMEOUT_MS: '60000',
 });
 
@@ -52,7 +55,7 @@ export const routeSettings = ({ name, url }: Route): Environment => ({
   SINK_CONCURRENCY: String(concurrency),
   TASK_QUEUES: retryQueueOf(name),
   DEDUP_TTL_SECONDS: String(retentionSeconds + longestRetentionSeconds + 86_400),
-  // With the short back-off, the default would block a stream after a minute.
+  // With the short back-off of `dev`, the default limit would block a stream after a minute.
   FIFO_MAX_ATTEMPTS: String(maxAttempts),
   ERROR_DETAILS: 'on',
 });
@@ -60,7 +63,10 @@ export const routeSettings = ({ name, url }: Route): Environment => ({
 const targetsOf = (routes: readonly Route[]) =>
   routes.flatMap(({ topic }) => (topic === delay.topic ? [] : topic));
 
-/** The topic for delayed messages without `ptk-target`. A topic without a route would drop them. */
+/**
+ * The topic for delayed messages without `ptk-target`. A topic with a route is preferred, because
+ * any other topic would drop the messages.
+ */
 export function finalTopicOf(routes: readonly Route[]): string {
   const targets = targetsOf(routes.filter(({ isActive }) => isActive));
   const [first = defaultFinalTopic] = targets;
@@ -82,7 +88,7 @@ export const appEngineSettings = (routes: readonly Route[]): Environment => ({
   FINAL_TOPIC: finalTopicOf(routes),
 });
 
-/** @param origin the server that has each function under its name */
+/** @param origin the server that hosts each function at `/NAME` */
 export function resourcesOf(routes: readonly Route[], origin: string): Resources {
   const subscriptions = [delay, ...routes].flatMap(({ name, topic }) => [
     {
@@ -107,7 +113,8 @@ export function resourcesOf(routes: readonly Route[], origin: string): Resources
       },
     },
   ]);
-  // Wake-ups of an earlier run have its port. They hold no message, and a sweep replaces them.
+  // Purge the wake-up tasks of an earlier run, which call that run's port. They hold no message,
+  // and a sweep replaces them.
   const retryQueues = routes.map(({ name }) => ({ name: retryQueueOf(name), purge: true }));
   return {
     topics: [finalTopicOf(routes)],

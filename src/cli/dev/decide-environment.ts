@@ -3,7 +3,7 @@ import { project } from './decide-deployment.ts';
 import { localNames } from './decide-host.ts';
 import type { RouteFlag } from './decide-routes.ts';
 
-/** Values that undo what a shell has set for another deployment. */
+/** Values that reset the variables that a shell may have set for another deployment. */
 const neutral = {
   FIRESTORE_DATABASE: '(default)',
   COLLECTION_PREFIX: '',
@@ -28,7 +28,7 @@ export const clientVariables = (
   ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
 });
 
-/** The value of `no_proxy`: a proxy reaches neither the emulator nor a plain HTTP sink. */
+/** The value of `no_proxy`. A proxy could reach neither the emulator nor a plain HTTP sink. */
 export function directHosts(env: Environment, routes: readonly RouteFlag[]): string {
   const urls = [`http://${env.PUBSUB_EMULATOR_HOST}`, ...routes.map(({ url }) => url)];
   const names = urls.flatMap((url) => (url.startsWith('http:') ? new URL(url).hostname : []));

@@ -30,7 +30,7 @@ function checkedHost(value: string): string {
   }
 }
 
-/** `dev` has no `--allow-host`. */
+/** The advice for a refused host name. It does not suggest `--allow-host`, which `dev` lacks. */
 export const hostAdvice: HostAdvice = () =>
   'call dev by its IP address or by the name in --host; a program may also use a name without dots, or one that ends in .internal';
 
@@ -46,7 +46,7 @@ export function isLoopbackAddress(address = ''): boolean {
   return address === '::1' || (isIPv4(ipv4) && ipv4.startsWith('127.'));
 }
 
-/** @param hostname as a URL has it, with brackets around an IPv6 address */
+/** @param hostname in URL form, with brackets around an IPv6 address */
 export const isLoopbackName = (hostname: string): boolean =>
   localNames.includes(hostname) || isLoopbackAddress(hostname);
 

@@ -6,9 +6,9 @@ import { leadsTo, localNames } from './decide-host.ts';
 export type RouteFlag = { readonly topic: string; readonly url: string };
 
 export type Route = RouteFlag & {
-  /** The name of its subscription, function and consumer. */
+  /** The name of the route's subscription, function and consumer. */
   readonly name: string;
-  /** False for a route of an earlier run. Its messages wait until it is given again. */
+  /** False for a route of an earlier run. Its messages wait until `--route` names it again. */
   readonly isActive: boolean;
 };
 
@@ -23,7 +23,10 @@ export const shownUrl = (url: string): string => url.replace(/\?.*/s, '?…');
 const topicPrefix = String.raw`(?:projects/[^/]+/topics/)?[\w.~+%-]+ *= *`;
 /** A separator, followed by `URL` or `TOPIC=URL`. */
 const nextItem = new RegExp(String.raw`[\s,;|]["']?(?:${topicPrefix})?["']?https?://`, 'i');
-/** A query may hold a list of URLs, but neither a new line with a URL nor a space and a route. */
+/**
+ * Detects a second route after a query. A query may contain URLs, so only a URL on a new line, or
+ * white space followed by `TOPIC=URL`, counts.
+ */
 const nextItemAfterQuery = new RegExp(String.raw`(?:[\r\n] *|\s${topicPrefix})https?://`, 'i');
 
 const isList = (topic: string, address: string): boolean =>
@@ -83,7 +86,7 @@ export function parseRoutes(
 const same = (part: 'href' | 'origin' | 'pathname') => (flag: RouteFlag, earlier: Route) =>
   new URL(flag.url)[part] === new URL(earlier.url)[part];
 
-/** Signs that a flag continues an earlier route of its topic, the strongest first. */
+/** Tests that match a `--route` flag to an earlier route of its topic, the strictest test first. */
 const likenesses: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
   same('href'),
   (...pair) => same('origin')(...pair) && same('pathname')(...pair),
@@ -95,7 +98,7 @@ const likenesses: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
 /**
  * Names the routes. Keys and waiting messages are stored under the name, so a route keeps its name
  * when the flags are reordered or its URL changes.
- * @returns the given routes, followed by the earlier routes that no flag continues
+ * @returns the given routes, followed by the earlier routes that match no flag
  */
 export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[]): Route[] {
   const names = new Map<RouteFlag, string>();
@@ -116,7 +119,10 @@ export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[
   return [...given, ...[...left].map((route) => ({ ...route, isActive: false }))];
 }
 
-/** The name is also part of a queue's name, which has at most 100 letters, digits and hyphens. */
+/**
+ * An unused name for a route. The name becomes part of a queue name, which allows at most 100
+ * letters, digits and hyphens.
+ */
 function freeName(topic: string, taken: ReadonlySet<string>): string {
   const base = `ptk-route-${topic.replace(/[^A-Za-z\d]/g, '-').slice(0, 60)}`.toLowerCase();
   let name = base;

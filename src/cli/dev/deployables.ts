@@ -28,8 +28,8 @@ type HostParts = {
 };
 
 /**
- * Hosts the deployables in this process, which loads Google's clients only once. One server has
- * each function under its name, and the App Engine app at its root.
+ * Hosts the deployables in this process, so that Google's clients load only once. One server hosts
+ * each function at `/NAME`, and the App Engine app at `/`.
  */
 export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   const app = express();
@@ -46,7 +46,8 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   const mount = (kind: Deployable, name: string, service: PushService) => {
     const handle = withProbes(kind, { SUBSCRIPTION: name }, httpFunction(service));
     app.use(`/${name}`, async (request, response) => {
-      // The first sweep after the function opens replaces a dropped wake-up.
+      // Drop wake-up tasks while the function is closed. The first sweep after it opens replaces
+      // them.
       if ('x-cloudtasks-queuename' in request.headers && !isOpen(name)) response.status(204).end();
       else await handle(request, response);
     });
@@ -63,7 +64,7 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
     const loaded = await loadSink(runtime, '', { allowsPlainHttp: true });
     const sink = watchedSink(route, loaded, report);
     const service = await assembleRoute(runtime, sink);
-    // The other commands find a route in the registry.
+    // Wait for the registration, because the other commands look up routes in the registry.
     await runtime.registration.renewed();
     return mount('route', route.name, service);
   };
@@ -81,7 +82,7 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
 
   return {
     origin: server.url,
-    /** Call it once the resources exist. @returns the jobs for a schedule */
+    /** Starts the deployables; the resources must exist. @returns the jobs to run on a schedule */
     async start(routes: readonly Route[]) {
       const active = routes.filter(({ isActive }) => isActive);
       const starting = [...active.map(startRoute), startDelay(routes), startAppEngine(routes)];

@@ -20,7 +20,7 @@ export type DevEvent =
         readonly sequence: number | undefined;
         readonly attempt: number;
         readonly ms: number;
-        /** Why a call got no response. */
+        /** Why the sink call got no response. */
         readonly reason: string | undefined;
       };
     }
@@ -39,7 +39,7 @@ export const consoleUrlOf = (env: Variables): string =>
   `http://${env.PUBSUB_EMULATOR_HOST}/console/`;
 
 /**
- * The lines can be pasted into a shell.
+ * The output once `dev` is ready. The lines can be pasted into a shell.
  * @param host the value of `--host`
  */
 export function readyLines(env: Variables, routes: readonly Route[], host?: string): string[] {

@@ -10,7 +10,10 @@ const refusing =
   (_, response) =>
     void response.writeHead(403, { 'content-type': 'text/plain' }).end(`${text}\n`);
 
-/** Serves the console by the client's address, because a client can send any `Host` header. */
+/**
+ * Serves the console only to loopback clients. Checks the client's address, because a client can
+ * send any `Host` header.
+ */
 export function localConsoleRoutes(): Routes {
   const routes = consoleRoutes();
   return (request, emulator, hosts) => {
@@ -20,7 +23,7 @@ export function localConsoleRoutes(): Routes {
       return refusing(
         "this console answers only loopback clients; run pubsub-toolkit console on your machine, with the emulator's variables",
       );
-    // The console's own refusal suggests an option that `dev` does not have.
+    // Check the host here, because the console's own refusal suggests an option that `dev` lacks.
     return isOwnHost(request.headers.host, hosts)
       ? listener
       : refusing(

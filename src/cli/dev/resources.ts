@@ -2,7 +2,10 @@ import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import { restAt } from '../../shared/backends/google/rest.ts';
 import type { Environment } from '../../shared/core/options.ts';
 
-/** Topics and subscriptions have short names, and other fields are those of the REST APIs. */
+/**
+ * The resources to create. Topics and subscriptions have short names; other fields follow the REST
+ * APIs.
+ */
 export type Resources = {
   /** Topics in addition to those of the subscriptions. */
   readonly topics?: readonly string[];

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { tryParseJson } from '../../shared/core/json.ts';
 import { nameRoutes, type Route, type RouteFlag } from './decide-routes.ts';
 
-/** Names the routes after those of the data folder, and saves the result there. */
+/** Names the routes, reusing the names saved in the data folder, and saves the result there. */
 export function continueRoutes(flags: readonly RouteFlag[], dataDir: string | undefined): Route[] {
   if (dataDir === undefined) return nameRoutes(flags, []);
   const file = join(dataDir, 'routes.json');
@@ -11,7 +11,7 @@ export function continueRoutes(flags: readonly RouteFlag[], dataDir: string | un
   if (!Array.isArray(earlier) || !earlier.every(isRoute))
     throw new Error(`${file} is not a list of routes; restore it, or pass another --data-dir`);
   const routes = nameRoutes(flags, earlier);
-  // A URL may hold a secret.
+  // Only the owner may read the file, because a URL may hold a secret.
   writeFileSync(`${file}.new`, JSON.stringify(routes, null, 2), { mode: 0o600, flush: true });
   renameSync(`${file}.new`, file);
   return routes;

@@ -1,8 +1,8 @@
 export type Schedule = { runNow(): void; stop(): void };
 
 /**
- * Stands in for Cloud Scheduler: runs each job now and then regularly, unless its previous run has
- * not ended. A job that fails is repeated by its next run.
+ * Stands in for Cloud Scheduler: runs each job now and then at intervals, unless the job is still
+ * running. A failed job is retried at the next interval.
  */
 export function startSchedule(
   everyMs: number,

@@ -20,7 +20,9 @@ import { type Schedule, startSchedule } from './schedule.ts';
 
 type StackParts = {
   readonly emulator: Emulator;
-  /** The emulator's limits, which hold all pushes so far. */
+  /**
+   * The emulator's limits on concurrent pushes. They hold back all pushes until `run` is called.
+   */
   readonly pushLimits: PushLimits;
   readonly env: Environment;
   readonly routes: readonly Route[];
@@ -64,12 +66,12 @@ export async function deployStack({ emulator, pushLimits, env, routes, log, repo
 
   return {
     run(): void {
-      // On standby, the app leaves the tasks of other databases to their own programs.
+      // With `standby`, the app leaves the tasks of other databases to the programs that own them.
       const scope = { queues: releasedQueues, service: '', standby: true };
       emulator.tasks.serveAppEngine(host.origin, scope);
       for (const { name } of routes) setOpen(name, false);
       for (const name of functions) {
-        // The unanswered pushes of an earlier run need not wait for their ack deadline.
+        // Redeliver an earlier run's unanswered pushes now, without waiting for their ack deadline.
         emulator.pubsub.expedite(fullName(name));
         setOpen(name, true);
       }

@@ -7,7 +7,7 @@ import { pause, system } from '../../shared/core/time.ts';
 import { portOf, type Route, shownUrl } from './decide-routes.ts';
 import type { DevEvent, SinkResult } from './lines.ts';
 
-/** With these errors, no request was sent. */
+/** Error codes that mean that no request reached the sink. */
 const unreachable = [
   'ECONNREFUSED',
   'EADDRNOTAVAIL',

@@ -5,7 +5,7 @@ import { type Commands, errorCommandsOf, locatedAll } from '../advice/printed-co
 import { type Location, located } from '../command-line/location.ts';
 import { queueFixesFor } from './fixes.ts';
 
-/** Where a printed command runs. */
+/** The project, emulator and database that a suggested command must address. */
 export type Shell = {
   readonly projectId: string;
   readonly tasksEmulator: string | undefined;
@@ -24,7 +24,7 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
   });
   const { action, cause, deadLetter, outOfOrder, failure } = problem.diagnosis;
   const further = [...replayCommandsOf(outOfOrder), ...errorCommandsOf(failure, problem)];
-  // For a conflict no action is recommended: the operator decides after a look at it.
+  // A conflict has no recommended action, so suggest showing the dead letter to the operator.
   const show =
     cause === 'dead-letter' && deadLetter
       ? toolkitCommand('dead-letters show', {}, deadLetter.id)
@@ -35,7 +35,7 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
   };
 }
 
-/** `undefined` for `restart`, which only the platform can do. */
+/** The shell command of an action; `undefined` for `restart`, which only the platform can do. */
 function commandOf(
   action: SafeAction,
   { consumer, stream, key, diagnosis }: Problem,

@@ -8,7 +8,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import { system, withTimeout } from '../../shared/core/time.ts';
 import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts';
 
-/** Where to ask, and how long each answer may take. */
+/** The deployment to query, and the timeout of each call. */
 export type Asking = Place & { readonly timeoutMs: number };
 
 export function placeOf(
@@ -38,15 +38,15 @@ export function placeOf(
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>
   withTimeout(system.clock, timeoutMs, 'it', work(), 'SERVICE_UNAVAILABLE');
 
-/** The status of the call that went wrong, however the library wrapped it. */
+/** The gRPC status of a failed call, searched along the error's chain of causes. */
 export function statusOf(error: unknown): unknown {
   const { cause } = Object(error) as { readonly cause?: unknown };
   return typeof codeOf(error) === 'number' || cause === undefined ? codeOf(error) : statusOf(cause);
 }
 
 /**
- * The answer, or why there is none.
- * @param otherwise answers that a service gives as an error, by its status
+ * Runs a call with a timeout. Returns its result, or the reason why the call failed.
+ * @param otherwise the results to return for specific gRPC error statuses
  * @param role the role to suggest if the call is denied
  */
 export async function told<T>(
@@ -61,7 +61,8 @@ export async function told<T>(
     const known = otherwise.find(([status]) => status === statusOf(error));
     if (known) return { value: known[1] };
     if (!role || statusOf(error) !== permissionDenied) return { unchecked: textOf(error) };
-    // The library's error suggests the role of a service, which is more than doctor needs.
+    // The library's error suggests the role that a service needs, which is broader than doctor
+    // needs.
     return { unchecked: textWithGrant(Object(error).cause ?? error, role, place.projectId) };
   }
 }
@@ -97,6 +98,8 @@ export async function reachOf(
 export const answers = (reach: Told<Reach>): boolean =>
   'value' in reach && reach.value === 'answers';
 
-/** The short name of what is in the project; the full one of what is in another. */
+/**
+ * Shortens a resource name if the resource is in this project, and otherwise keeps the full name.
+ */
 export const nameIn = (full: string, { projectId }: Place): string =>
   full.startsWith(`projects/${projectId}/`) ? shortName(full) : full;

@@ -9,7 +9,10 @@ export const streamsText = (count: number): string => `${count} stream${count ==
 export const groupLine = ({ cause: { id, reason, failure }, count, consumer }: BlockedGroup) =>
   `Cause ${id}: ${streamsText(count)} of consumer ${quoted(consumer)}, ${reason}${failure ? `, ${failureLine(failure)}` : ''}`;
 
-/** The command that resumes a group, or lists it if each stream needs its own decision. */
+/**
+ * The command that resumes a group of blocked streams, or lists them if each needs its own
+ * decision.
+ */
 export function commandsOfGroup({ consumer, cause }: Pick<BlockedGroup, 'consumer' | 'cause'>) {
   const flags = { cause: cause.id, consumer };
   const [resume, skip] = (['resume', 'skip'] as const).map((verb) =>

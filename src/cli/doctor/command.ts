@@ -23,7 +23,9 @@ import { soundSettings } from './sound-settings.ts';
 import { readTerraformOutput } from './terraform-output.ts';
 
 const liveFlags = ['topic', 'probe-topic', 'timeout', 'impersonate-service-account'] as const;
-/** A printed command needs these too, if only `--terraform` has them. */
+/**
+ * Variables that are prefixed to suggested commands if their values come only from `--terraform`.
+ */
 const locationVariables = [
   'GOOGLE_CLOUD_PROJECT',
   'FIRESTORE_DATABASE',
@@ -48,7 +50,8 @@ export async function runDoctor(
   if (stray) throw new UsageError(`--${stray} needs --live`);
   const output = terraform === undefined ? undefined : await readTerraformOutput(terraform);
   const { environment, scope, subscriptions, functions } = targetOf(shell, output, flags);
-  // It does not look for the schema first, as other commands do: a missing schema is a finding.
+  // Unlike other commands, doctor does not first check that the schema exists, because a missing
+  // schema is a finding.
   const choice = decideDatabase(environment, databaseFlagsOf(flags));
   if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
   const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));

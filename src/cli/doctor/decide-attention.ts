@@ -23,7 +23,10 @@ import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosi
 import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
 
-/** Turns diagnoses, dead letters and signs of life into findings. It judges no message itself. */
+/**
+ * Turns diagnoses, dead letters and the liveness of services into findings. Makes no diagnosis
+ * itself.
+ */
 export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {
   const { only, unknown, isEmpty } = attention;
   const isAsked = ({ consumer }: { readonly consumer?: string }) =>
@@ -131,7 +134,7 @@ const findingOfPause = ({
       : toolkitCommand('subscriptions resume', {}, subscription),
 });
 
-/** A replay needs no operator, so it does not change the exit code. */
+/** Reports a replay. A replay needs no operator action, so it does not change the exit code. */
 function resultOfReplay(replay: ReplayVerdict): CheckResult {
   const { subscription, consumer, state, summary, advice: details } = replay;
   const what = `replay of ${quoted(subscription)}`;
@@ -158,7 +161,7 @@ function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
 
 const [relay, delayed] = ['relay', 'delayed messages'];
 
-/** The `what` of a finding. Problems that one fix ends together share it. */
+/** The `what` of a problem's finding. Problems that have the same fix get the same `what`. */
 function whatOf(problem: Problem): string {
   const { cause, state, queue } = problem.diagnosis;
   if (cause === 'queue-stopped') return `queue ${queue}`;

@@ -5,7 +5,7 @@ import { decidePostgres } from './decide-postgres.ts';
 import { decideRetryQueues } from './decide-retry-queues.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
-/** What was read and has no finding. It is empty if every call was refused. */
+/** The resources that were read and have no finding. Empty if every call was refused. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
   const { fields } = facts;
   const read = [
@@ -17,8 +17,8 @@ export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[]
 }
 
 /**
- * Whether the project, or the consumer that was named, is probably the wrong one. An emulator has
- * the same indexes in any project, so they show nothing.
+ * Whether doctor found nothing, which suggests a wrong project or consumer name. Indexes are no
+ * evidence on an emulator, which has the same indexes in every project.
  */
 export function hasFoundNothing(facts: Facts): boolean {
   const { attention, place } = facts;

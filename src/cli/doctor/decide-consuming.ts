@@ -10,7 +10,7 @@ import { shortName } from '../../shared/core/names.ts';
 import type { Consuming } from './facts.ts';
 import type { SoundSettings } from './sound-settings.ts';
 
-// Which settings a subscription is compared with, and by which rules.
+// Chooses the consumer settings and the rules against which a subscription is checked.
 
 const hasVariable = ({ environment }: SoundSettings, pattern: RegExp): boolean =>
   Object.keys(environment).some((name) => pattern.test(name));
@@ -32,12 +32,12 @@ export const hasVariablesOf = (sound: SoundSettings, subscription: string): bool
   hasVariable(sound, /^(SINK$|DEDUP_|FIFO_)/) &&
   ['', shortName(subscription)].includes(shortName(sound.settings.SUBSCRIPTION));
 
-/** Applies the rules that the consumer itself applies when it starts. */
+/** Checks a subscription with the same rules that the consumer applies when it starts. */
 export function mismatchesOf(facts: SubscriptionFacts, { kind, fifo, ...dedup }: Consuming) {
   // The delay function has no dedup keys.
   if (kind === 'delay') return checkBackOff(facts);
   const general = [...checkKeys(facts, dedup), ...checkBackOff(facts)];
-  // A route always parks, so its subscription may have ordering enabled.
+  // A route always parks early messages, so its subscription may have ordering enabled.
   if (kind === 'route')
     return [...general, ...checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs })];
   return [...general, ...(fifo ? checkFifoSubscription(facts, fifo) : [])];

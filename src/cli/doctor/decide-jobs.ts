@@ -7,13 +7,13 @@ import { type CheckResult, merged, type Place, type Told } from './facts.ts';
 
 /** A Cloud Scheduler job that a push service needs. */
 export type WantedJob = JobTarget & {
-  /** The last part of its path, and of the name that Terraform gives it. */
+  /** The last segment of the job's URL path. Terraform also ends the job's name with this word. */
   readonly command: string;
   /** The accounts of the service's push subscriptions. */
   readonly accounts: readonly string[];
 };
 
-/** As the Terraform modules schedule them. */
+/** The scheduled commands of each kind of service, as in the Terraform modules. */
 const commands = {
   receive: ['work'],
   fifo: ['sweep', 'relay'],
@@ -24,7 +24,10 @@ const commands = {
 
 const originOf = (url = '') => URL.parse(url)?.origin;
 
-/** A Cloud Run service has two host names, of which only one shows its region. */
+/**
+ * Whether two URLs lead to the same service. A Cloud Run service has two host names, and only one
+ * contains the region.
+ */
 function isSameService(url: string, other = ''): boolean {
   const [[service, region], [otherService, otherRegion]] = [cloudRunOf(url), cloudRunOf(other)];
   return (
@@ -47,8 +50,8 @@ export function wantedJobsOf(routes: readonly PushRoute[]): WantedJob[] {
 }
 
 /**
- * The jobs that call the service's host, by their path or by Terraform's name for them: `work` may
- * be mounted at any path.
+ * Finds the jobs that call a service's host with the wanted command. Matches the URL path or
+ * Terraform's job name, because `work` may be mounted at any path.
  */
 function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): Job[] {
   const named = jobs.filter(
@@ -58,13 +61,14 @@ function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): J
   );
   const atHost = named.filter(({ httpTarget }) => isSameService(url, httpTarget?.uri));
   if (atHost.length > 0) return atHost;
-  // A job with a wrong host is found by its name, which Terraform derives like the invoker's.
+  // Find a job with a wrong host by name: Terraform gives the job and the invoker account one
+  // prefix.
   return named.filter(({ name }) =>
     accounts.some((account) => shortName(name) === account.replace(/-invoker@.*/, `-${command}`)),
   );
 }
 
-/** Terraform's `features.route_relay = false` leaves this note on the job of a route's `/sweep`. */
+/** With `features.route_relay = false`, Terraform adds this note to a route's `/sweep` job. */
 export const declaresNoRelay = (description = ''): boolean => description.endsWith('(no relay)');
 
 const isLeftOut = (wanted: WantedJob, jobs: readonly Job[]): boolean =>
@@ -153,7 +157,7 @@ export function decideJobs(
     const why =
       'no Cloud Scheduler job calls it, so work that a crash or a lost task leaves is not finished';
     if (one.command !== 'work') return { findings: [{ ...missing, level: 'error', why }] };
-    // Doctor cannot tell whether one of these applies.
+    // A missing `work` job is not a finding, because doctor cannot check these exceptions.
     const unless =
       "unless the service has cpu: 'always', or something else calls ptk.work or ptk.tick";
     return { notChecked: [{ ...missing, why: `${why}, ${unless}` }] };

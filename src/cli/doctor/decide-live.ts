@@ -13,7 +13,7 @@ import type {
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
-/** Where it runs, and as which account. */
+/** The deployment that `doctor --live` checks, and the account that makes the calls. */
 export type Caller = {
   readonly place: Place;
   readonly account: string;
@@ -72,8 +72,8 @@ export type Policies = {
 };
 
 /**
- * Pub/Sub forwards a message by a dead-letter policy only if its service agent may publish it, and
- * ack it.
+ * Checks the grants of a dead-letter policy. Pub/Sub forwards a message only if its service agent
+ * may both publish and ack the message.
  */
 export function decideForwarding(
   place: Place,
@@ -178,7 +178,8 @@ export function decidePush(
 }
 
 /**
- * Probes are pulled and purged, and must reach no handler. So their topic must be theirs alone.
+ * Checks that the probe topic serves nothing else. Probes are pulled and purged, and must reach no
+ * handler.
  * @param subscriptions the short names of the topic's subscriptions
  * @returns why the topic cannot be used
  */
@@ -223,9 +224,9 @@ export type Releasing = {
   readonly queue: string;
   readonly topic: string;
   readonly isOwnTopic: boolean;
-  /** Whether the release has written to the probe's ledger entry. */
+  /** Whether the release service has written to the probe's ledger entry. */
   readonly hasClaimed: boolean;
-  /** The HTTP status that it gave to a probe, after it had refused the task. */
+  /** The HTTP status of a follow-up probe, sent after the release service refused the task. */
   readonly refusal?: number | undefined;
 };
 
@@ -235,7 +236,7 @@ const failed = ({ release }: Releasing, why: string, command: string): CheckResu
   findings: [{ level: 'error', what: nameOf(release), why, command }],
 });
 
-/** The release has claimed the message, and not published it. */
+/** The result if the release service has claimed the message but not published it. */
 function unpublished(place: Place, probe: Releasing, answer: string): CheckResult {
   const { release, topic, isOwnTopic } = probe;
   if (isOwnTopic) {
@@ -259,7 +260,7 @@ function unpublished(place: Place, probe: Releasing, answer: string): CheckResul
   );
 }
 
-/** The release has taken the task, and not claimed the message. */
+/** The result if the release service has received the task but not claimed the message. */
 function untouched(place: Place, probe: Releasing, behaviour: string): CheckResult {
   if (place.postgres) {
     const why = `${behaviour} without touching the message, which suggests that it reads Firestore, or another database or schema`;
@@ -274,13 +275,16 @@ function untouched(place: Place, probe: Releasing, behaviour: string): CheckResu
   return failed(probe, why, 'export FIRESTORE_DATABASE=DATABASE-OF-THE-RELEASE');
 }
 
-/** Why the release has ended the task after `DELAY_MAX_ATTEMPTS`, and created a later one. */
+/**
+ * Explains why the release service ended the task after `DELAY_MAX_ATTEMPTS` and created a later
+ * task.
+ */
 export const decideGivenUp = (place: Place, probe: Releasing): CheckResult =>
   probe.hasClaimed
     ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
     : untouched(place, probe, 'it gave up');
 
-/** The task has succeeded, and its message is still waiting. */
+/** The result if the task has succeeded but its message is still waiting. */
 export const decideEnded = (probe: Releasing): CheckResult =>
   failed(
     probe,
@@ -289,7 +293,8 @@ export const decideEnded = (probe: Releasing): CheckResult =>
   );
 
 /**
- * Why the release does not publish the delayed probe; `undefined` while its task may still succeed.
+ * Explains why the release service does not publish the delayed probe. Returns `undefined` while
+ * the probe's task may still succeed.
  */
 export function decideRelease(
   place: Place,
@@ -347,8 +352,8 @@ export function decideRelease(
 }
 
 /**
- * The finding of a step that failed in a way that no rule knows. The library's errors name the role
- * that is missing.
+ * The finding for a step's failure that no specific rule covers. A missing role is taken from the
+ * library's error message.
  */
 export function decideFailure({ place, account }: Caller, step: string, reason: string): Finding {
   const [, cause, enable] = /^(.*); `([^`]+)` enables the API/s.exec(reason) ?? [];

@@ -9,8 +9,8 @@ import {
 } from './facts.ts';
 
 /**
- * What is wrong with the server, the schema, the privileges, vacuum and durability, and what is
- * sound.
+ * Checks the Postgres server, schema, privileges, vacuum and durability. Returns both the findings
+ * and the passed checks.
  */
 export function decidePostgres(
   facts: PostgresFacts,
@@ -185,7 +185,7 @@ function autovacuumOf(
     : { checked: [{ what, found: 'it is on for every table' }] };
 }
 
-/** Reports and backups often take minutes. */
+/** The age at which an open transaction is reported. Reports and backups often take minutes. */
 const oldTransactionMs = 600_000;
 
 function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): CheckResult {
@@ -233,7 +233,7 @@ function durabilityOf(
     command: `psql ${target} -c 'ALTER ROLE CURRENT_USER SET synchronous_commit = on'`,
   };
   const unsynced = hasFsync ? [] : [fsync];
-  // Test servers usually run without fsync.
+  // Locally, disabled fsync is only a note, because test servers usually run without fsync.
   return {
     findings: [...(isLocal ? [] : unsynced), ...(hasSynchronousCommit ? [] : [commits])],
     notes: isLocal ? unsynced : [],

@@ -14,8 +14,8 @@ function problemsIn(finding: Finding): readonly Problem[] {
 }
 
 /**
- * Replaces all findings about a consumer that has no subscription left by one. Their own fixes need
- * a worker, and would change nothing.
+ * Replaces all findings about a consumer that no longer has a subscription with a single finding.
+ * The original fixes need a running worker, so they would change nothing.
  */
 export function withRetiredConsumers(
   findings: readonly Finding[],

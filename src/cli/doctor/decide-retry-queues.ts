@@ -1,7 +1,10 @@
 import { type CheckResult, type Facts, merged } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 
-/** These queues hold no message, so a dropped task loses nothing, and only their state matters. */
+/**
+ * Checks that the retry queues are running. Their tasks hold no message, so a dropped task loses
+ * nothing, and attempt limits are not checked.
+ */
 export function decideRetryQueues({ retryQueues = [], place }: Facts): Required<CheckResult> {
   const fixes = fixesFor(place);
   return merged(

@@ -18,7 +18,7 @@ export type PushRoute = Endpoint & {
   readonly kind: 'receive' | FunctionKind;
   readonly subscription: string;
   readonly isUnwrapped: boolean;
-  /** Whether its registered version answers probes. */
+  /** Whether the service's registered version answers probes. */
   readonly knowsProbes: boolean;
   /** False for a function that has no background work, or may have none. */
   readonly isScheduled: boolean;
@@ -28,7 +28,7 @@ export type RouteFacts = {
   readonly name: string;
   readonly push: NonNullable<FoundSubscription['push']>;
   readonly registered: readonly RegisteredSubscription[];
-  /** The function that Terraform's outputs name for this subscription. */
+  /** The kind of function that Terraform's outputs name for this subscription. */
   readonly deployed?: FunctionKind | undefined;
   /** Whether tasks are known to call a release service. */
   readonly hasRelease: boolean;
@@ -38,9 +38,9 @@ const isAfter030 = (version: string): boolean =>
   version.localeCompare('0.3.0', 'en', { numeric: true }) > 0;
 
 /**
- * Any other code at a push URL might take a probe for a message, and `createPush` might store it as
- * a dead letter.
- * @returns the route, or why it gets no probe
+ * Decides whether a push URL is known to be the toolkit's, and so may be probed. Other code might
+ * mistake a probe for a message, and `createPush` might store a probe as a dead letter.
+ * @returns the route, or the reason why the URL is not probed
  */
 export function routeOf({
   name,
@@ -95,7 +95,7 @@ export function showLogOf({ projectId }: Place, url: string): string {
 /** The HTTP status of a task's last attempt; 0 if it has had no response. */
 export function httpStatusOf({ lastAttempt }: TaskState): number {
   const { code = 0, message = '' } = lastAttempt?.responseStatus ?? {};
-  // Cloud Tasks reports it in the message, and as the nearest gRPC code.
+  // Cloud Tasks reports the HTTP status in the message text, and as the nearest gRPC code.
   return Number(
     /status code (\d{3})/i.exec(message)?.[1] ?? { 5: 404, 7: 403, 16: 401, 13: 500 }[code] ?? 0,
   );
@@ -114,10 +114,13 @@ export function isSettled(task: TaskState): boolean {
   );
 }
 
-/** Whether a release, or whatever answers in its place, has refused a task without running it. */
+/**
+ * Whether an HTTP status means that the release service, or whatever answers in its place, refused
+ * a task without running it.
+ */
 export const isRefusal = (status: number): boolean => [400, 401, 403].includes(status);
 
-/** A 401 or 403 that is not the toolkit's answer to a probe. */
+/** Explains a 401 or 403 that came from the platform and not from the toolkit. */
 export function platformRefusalOf(place: Place, status: number, { url, token }: Endpoint): Fault {
   const audience = `the audience ${withoutSecrets(token.audience)} must be the service's URL`;
   const role = `${token.account} needs roles/run.invoker`;
@@ -130,7 +133,10 @@ export function platformRefusalOf(place: Place, status: number, { url, token }: 
 const unsigned =
   'the token arrives without its signature, which Cloud Run has removed, so it is rejected. If the service allows no unauthenticated calls,';
 
-/** What a release's answer to a probe says, if it is one of the toolkit's. */
+/**
+ * Explains the release service's response to a probe; `undefined` if the status is not the
+ * toolkit's.
+ */
 export function releaseRefusalOf(
   place: Place,
   release: ReleaseTarget,
@@ -165,8 +171,8 @@ export function releaseRefusalOf(
 }
 
 /**
- * `completed`: the task has got a 2xx status. `silent`: it has got no response in time. `waiting`:
- * Cloud Tasks has not sent it in time.
+ * `completed`: the task got a 2xx status. `silent`: the task got no response in time. `waiting`:
+ * Cloud Tasks did not send the task in time.
  */
 export type ProbeResult = TaskState | 'completed' | 'silent' | 'waiting';
 

@@ -4,11 +4,14 @@ import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 /** Why a part does not apply to a deployment, or false if it does. */
 type Absence = string | false;
 
-/** What a deployment has, and so what doctor checks. */
+/** The parts that a deployment has, which determine what doctor checks. */
 export type Scope = {
-  /** Whether it is a deployment of functions, whose REDIS_URL is a secret that no output has. */
+  /**
+   * Whether the deployment consists of functions. Their REDIS_URL is a secret, and is not in
+   * Terraform's outputs.
+   */
   readonly isFunctions: boolean;
-  /** The function whose variables doctor runs with, if that is known. */
+  /** The kind of function that doctor's environment variables describe, if known. */
   readonly kind: FunctionKind | undefined;
   readonly usesRedis: boolean;
   /** False for the variables of the delay function, which has no dedup keys. */
@@ -20,7 +23,7 @@ export type Scope = {
   };
 };
 
-/** As `local.collections` in terraform/main.tf. */
+/** Mirrors `local.collections` in terraform/main.tf. */
 const dedupCollections = ['ptk-dedup', 'ptk-duplicates', 'ptk-services'];
 /** A dedup function with a queue stores retries and dead letters too. */
 const retryingCollections = [
@@ -31,9 +34,9 @@ const retryingCollections = [
 ];
 
 /**
- * The function that the root module gave these variables, by the names that it chooses.
- * Variables that were written by hand fit none: a fifo function can have the same ones as a dedup
- * function.
+ * Infers the kind of function from the names that Terraform's root module puts into its variables.
+ * Hand-written variables match no kind, because a fifo function can have the same variables as a
+ * dedup function.
  */
 function functionOf(environment: Environment): FunctionKind | undefined {
   const {
@@ -44,7 +47,8 @@ function functionOf(environment: Environment): FunctionKind | undefined {
     TASK_QUEUES,
     DELAY_MODE,
   } = environment;
-  // Only dedup is given a key store, which tells it from a route under a prefix with "route".
+  // Only a dedup function is given a key store. That distinguishes it from a route when the
+  // deployment's prefix contains "route".
   const mayBeRoute = SINK && TASK_QUEUES && (!STORE || STORE === 'postgres');
   if (mayBeRoute && /-route-[^/]+-dead-letter$/.test(DEAD_LETTER_TOPIC)) return 'route';
   const named = functionKinds.find((kind) => DEAD_LETTER_TOPIC.endsWith(`-${kind}-dead-letter`));
@@ -58,8 +62,8 @@ function functionOf(environment: Environment): FunctionKind | undefined {
 }
 
 /**
- * @param deployed the kinds in Terraform's outputs; without them the variables decide, and in
- * doubt everything applies
+ * @param deployed the kinds of function in Terraform's outputs. If absent, the variables decide,
+ *   and if they are inconclusive, every check applies
  */
 export function scopeOf(
   environment: Environment,
@@ -89,7 +93,7 @@ export function scopeOf(
     collections: isKeysOnly ? ofDedup : 'all',
     without: {
       database: unless(!(isKeysOnly && store === 'redis'), ', with keys in Redis and no database'),
-      // The indexes of streams and the outbox come with every feature but dedup.
+      // Every feature except dedup deploys the indexes of streams and of the outbox.
       streams: unless(hasStreams),
       outbox: unless(!isKeysOnly),
       deadLetters: unless(

@@ -20,7 +20,9 @@ export type Target = {
   readonly functions: readonly DeployedFunction[];
 };
 
-/** Doctor never opens Redis, and no output of Terraform has the secret URL. */
+/**
+ * Unsets STORE if Redis has no URL. Doctor never opens Redis, and Terraform's outputs omit the URL.
+ */
 const withoutRedis = (variables: Environment): Environment =>
   scopeOf(variables).usesRedis && !variables.REDIS_URL
     ? { ...variables, STORE: undefined }
@@ -42,7 +44,8 @@ export function targetOf(
       (named.length === 0 || named.map(shortName).includes(shortName(subscription))) &&
       (consumer === undefined || consumer === variables.CONSUMER),
   );
-  // The functions share a database, so the variables of the first function lead to all their data.
+  // The functions share a database, so the first function's variables give access to all their
+  // data.
   const first = output?.variables ? undefined : (functions[0] ?? deployed[0]);
   const isOfOneFunction = functions.length === 1 && named.length <= 1;
   const given: Environment = {
@@ -54,7 +57,8 @@ export function targetOf(
   };
   const kinds = new Set((functions.length > 0 ? functions : deployed).map(({ kind }) => kind));
   const scope = first ? scopeOf(given, [...kinds], first.kind) : scopeOf(given);
-  // Without --live, a list of subscriptions would hide the stored work of the release service.
+  // List the functions' subscriptions only with --live. Otherwise the list would filter out the
+  // stored work of the release service.
   const ofFunctions = first && live ? functions.map(({ subscription }) => subscription) : [];
   const listed = named.length > 0 ? named : [...(output?.subscriptions ?? []), ...ofFunctions];
   const own = trimAndUnquote(given.SUBSCRIPTION ?? '');

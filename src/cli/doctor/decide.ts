@@ -51,7 +51,7 @@ export function diagnose(facts: Facts): Diagnosis {
 
 type Part = Partial<Diagnosis>;
 
-/** Two rules may ask for the same change. */
+/** Removes duplicate findings, because two rules may ask for the same change. */
 const once = (findings: readonly Finding[]): Finding[] =>
   findings.filter(
     ({ what, command }, index) =>
@@ -95,8 +95,8 @@ function isBefore(one: string, other: string): boolean {
 }
 
 /**
- * Whether a version is in a range: of a version, `^` or `>=` before it, and `||`. Of a version
- * alone later ones of its first number do as well.
+ * Whether the installed version satisfies a range. Supports `^`, `>=` with an optional `<`, and
+ * `||`. A bare version is treated like `^`: later versions with the same major number match.
  */
 const fits = ({ installed, range }: Client): boolean =>
   range.split('||').some((part) => {
@@ -193,7 +193,7 @@ const deletedTopic = '_deleted-topic_';
 const subscriptionsOf = (facts: Facts): Part =>
   usableSubscriptionsOf(facts, (name, found) => unfitting(facts, name, found));
 
-/** @param check the findings of a subscription that exists and has a topic */
+/** @param check returns the findings of a subscription that exists and has a topic */
 export function usableSubscriptionsOf(
   { subscriptions, place }: Pick<Facts, 'subscriptions' | 'place'>,
   check: (name: string, found: FoundSubscription) => readonly Finding[],
@@ -223,7 +223,8 @@ export function usableSubscriptionsOf(
 }
 
 /**
- * Deadlines, lifetimes, dead letters and ordering, by the rules that consumers themselves start by.
+ * Checks a subscription's deadlines, retention, dead-letter policy and ordering, with the rules
+ * that consumers apply when they start.
  */
 function unfitting(
   { consuming, subscriptions, place }: Facts,
@@ -239,7 +240,9 @@ function unfitting(
   }));
 }
 
-/** As many attempts as Pub/Sub takes: with those waits they last for hours. */
+/**
+ * Pub/Sub's maximum of delivery attempts. With the suggested back-off, the attempts last for hours.
+ */
 const mostAttempts = 100;
 
 /** The command that applies a fix. */
@@ -266,7 +269,10 @@ export function changeFor(
   }
 }
 
-/** Without the database there is no import, and only `redrive` can show them. */
+/**
+ * Reports dead-letter subscriptions as not checked. Without the database their messages cannot be
+ * imported, and only `redrive` can list them.
+ */
 function unpulled(topics: Facts['topics']): Unchecked[] {
   const boxes = topics.flatMap(({ isForLetters, subscriptions }) =>
     isForLetters && 'value' in subscriptions ? (subscriptions.value ?? []) : [],
@@ -298,10 +304,11 @@ function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts
     return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
   }
   const { findings, notChecked, notes } = decideAttention(attention.value, shellOf(place));
-  // Held messages become overdue, and the usual fix would not publish them.
+  // Omit findings about messages held for another project. Such messages become overdue, but the
+  // usual fix would not publish them.
   const isHeld = ({ topic = '', consumer }: Pick<Finding, 'topic' | 'consumer'>) =>
     !consumer && heldWork.some(({ heldTopics }) => heldTopics.includes(topic));
-  // A deployment without the outbox lacks the indexes of its lists.
+  // A deployment without the outbox has no outbox indexes, so its unread lists are not reported.
   return {
     findings: findings.filter((one) => ![one, ...(one.problems ?? [])].every(isHeld)),
     notes,
@@ -328,8 +335,8 @@ export function stoppedQueue(queue: string, state: string, place: Place): Findin
 }
 
 /**
- * Defaults of Google Cloud that drop messages after days, which no emulator runs long enough to
- * reach.
+ * Warns of Google Cloud defaults that drop messages after days. Skipped on an emulator, which never
+ * runs that long.
  */
 const limitsOf = (facts: Facts): Part => (isLocal(facts.place) ? {} : lossyDefaultsOf(facts));
 
@@ -356,7 +363,7 @@ export function lossyDefaultsOf({
   };
 }
 
-/** Whether it keeps what is claimed can only be seen by writing. */
+/** Reports Redis as not checked, because only a write can show whether Redis keeps claims. */
 export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
     ? {

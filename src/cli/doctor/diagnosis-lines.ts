@@ -8,8 +8,8 @@ export const instant = (atMs: number): string =>
   new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
 /**
- * The state as a line begins with it. `hung` also covers a run whose process died, and `done` covers
- * messages that were not handled.
+ * The label that starts a diagnosis line. Refines two states: `hung` also covers a run whose
+ * process died, and `done` also covers messages that were not handled.
  */
 export function stateText({ state, cause, deadLetters }: Problem['diagnosis']): string {
   if (state === 'done') return deadLetters ? 'has dead letters' : cause;
@@ -22,8 +22,8 @@ export function subjectText({ stream, key, queue }: Subject): string {
 }
 
 /**
- * The message and stack of an error may hold user data, and the output of a scheduled command goes
- * to a log.
+ * Removes an error's message and stack. They may hold user data, and the output of a scheduled
+ * command goes to a log.
  */
 export const withoutErrorDetails = <T extends { readonly failure?: Failure | undefined }>(
   holder: T,
@@ -33,8 +33,8 @@ export const lastErrorLine = (failure: Failure, isTextMissing = lacksText(failur
   `Last error: ${failureLine(failure)}${isTextMissing ? `. ${hiddenTextAdvice}` : ''}`;
 
 /**
- * What follows the summary of a diagnosis: what was not checked, who and when, the last error, and
- * the advice.
+ * The lines below a diagnosis's summary: what was not checked, the consumer and times, the last
+ * error, and the advice.
  */
 export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   const { state, sinceMs, dueAtMs, failure, advice, notChecked = [], furtherOrigins } = diagnosis;

@@ -11,10 +11,10 @@ import type { QueueState } from '../../shared/core/ports.ts';
 import type { Commands } from '../advice/printed-commands.ts';
 import type { Scope } from './decide-scope.ts';
 
-/** What a service answered, or why that could not be found out. */
+/** A service's response, or the reason why the call failed. */
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };
 
-/** Where the toolkit runs. */
+/** The project, database and emulators that doctor checks. */
 export type Place = {
   readonly projectId: string;
   readonly database: string;
@@ -27,10 +27,10 @@ export type Place = {
   readonly postgres?: PostgresPlace;
 };
 
-/** Holds no password. */
+/** Describes a Postgres database, without its password. */
 export type PostgresPlace = {
   readonly schema: string;
-  /** Only DATABASE_URL speaks for Postgres. */
+  /** Whether Postgres was chosen only because DATABASE_URL is set. */
   readonly isImplied: boolean;
   /** The URL as a shell word. */
   readonly target: string;
@@ -44,10 +44,10 @@ export type PostgresFacts =
 export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
 
 /**
- * `silent`: nothing listens at an emulator's address. `slow`: something does, and has timed out.
- * `stranger`: no valid credentials. `disabled`: the API is off in this project. `missing`: there is
- * no such database. `elsewhere`: other services are emulators and this one is not, so it was not
- * called.
+ * Whether a service can be reached. `silent`: nothing listens at an emulator's address. `slow`: the
+ * port is open, but the call timed out. `stranger`: no valid credentials. `disabled`: the API is
+ * off in this project. `missing`: there is no such database. `elsewhere`: the service was not
+ * called, because it is real while other services are emulators.
  */
 export type Reach =
   | 'answers'
@@ -61,18 +61,18 @@ export type Reach =
 export type WrongSetting = { readonly name: string; readonly why: string };
 
 /**
- * A package of Google's as the program in this folder finds it, and the versions that the toolkit
- * is made for.
+ * A Google client package, with the version that the user's program has installed and the range
+ * that the toolkit supports.
  */
 export type Client = { readonly name: string; readonly installed: string; readonly range: string };
 
 export type Topic = {
   readonly name: string;
-  /** Who needs it, as the end of a sentence. */
+  /** Why the topic is needed, as a clause that ends a sentence. */
   readonly need: string;
-  /** Dead letters go there, so somebody must keep them. */
+  /** Whether the topic receives dead letters, and so needs a subscription that retains them. */
   readonly isForLetters: boolean;
-  /** Short names of its subscriptions; `undefined` where there is no such topic. */
+  /** The short names of the topic's subscriptions; `undefined` if the topic does not exist. */
   readonly subscriptions: Told<readonly string[] | undefined>;
 };
 
@@ -81,7 +81,7 @@ export type FoundSubscription = {
   /** Empty without a dead-letter policy. */
   readonly deadLetterTopic: string;
   readonly facts: SubscriptionFacts;
-  /** Whether Pub/Sub deletes it when it is idle. */
+  /** Whether Pub/Sub deletes the subscription when it is idle. */
   readonly expires?: boolean;
   /** Absent for a pull subscription. `account` is empty if pushes carry no token. */
   readonly push?: {
@@ -93,22 +93,24 @@ export type FoundSubscription = {
   };
 };
 
-/** The settings of a consumer that its subscription must fit. */
+/** The consumer settings against which a subscription is checked. */
 export type Consuming = {
   readonly kind?: FunctionKind | undefined;
   readonly leaseMs: number;
   readonly ttlSeconds: number;
-  /** Undefined where nothing says that it is a fifo consumer. */
+  /** `undefined` unless the consumer is known to be a fifo consumer. */
   readonly fifo: FifoSubscriptionRules | undefined;
 };
 
 export type Subscription = {
   readonly name: string;
-  /** `undefined` where there is none of the name. */
+  /** The value is `undefined` if the subscription does not exist. */
   readonly found: Told<FoundSubscription | undefined>;
-  /** Set if a service checks it against its own settings, which doctor does not know. */
+  /**
+   * Set if a service checks the subscription against its own settings, which doctor does not know.
+   */
   readonly registeredTopic?: string | undefined;
-  /** The settings of the function that it pushes to, in place of `Facts.consuming`. */
+  /** The settings of the function that receives the pushes. Overrides `Facts.consuming`. */
   readonly consuming?: Consuming;
 };
 
@@ -134,13 +136,15 @@ export type Facts = {
   readonly place: Place;
   readonly settings: readonly WrongSetting[];
   readonly clients: readonly Client[];
-  /** Cloud Tasks is asked where settings name a queue. */
+  /**
+   * Whether each service can be reached. Cloud Tasks is called only if the settings name a queue.
+   */
   readonly services: {
     readonly pubsub: Told<Reach>;
     readonly firestore?: Told<Reach>;
     readonly tasks?: Told<Reach>;
   };
-  /** In place of `services.firestore`, `indexes` and `fields`. */
+  /** With Postgres, replaces `services.firestore`, `indexes` and `fields`. */
   readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
   readonly subscriptions: readonly Subscription[];
@@ -151,7 +155,7 @@ export type Facts = {
   readonly fields?: Fields;
   readonly attention: Told<Attention>;
   readonly without: Scope['without'];
-  /** The queues that drop a task after so many attempts. */
+  /** The queues that drop a task after `maxAttempts` attempts. */
   readonly attemptLimits?: readonly { readonly queue: string; readonly maxAttempts: number }[];
   /** The queues that never drop a task. */
   readonly unlimitedQueues?: readonly string[];
@@ -160,21 +164,21 @@ export type Facts = {
   readonly usesRedis: boolean;
 };
 
-/** One about messages also has their subject and diagnosis. */
+/** A problem that doctor reports. A finding about messages also has their subject and diagnosis. */
 export type Finding = Partial<Problem> & {
-  /** For dead letters whose retry changes the order. */
+  /** Set for dead letters whose retry would change the message order. */
   readonly outOfOrder?: OutOfOrder;
   readonly level: 'error' | 'warning';
   readonly what: string;
   readonly why: string;
-  /** The shell command that fixes the problem; if none can, one that shows it. */
+  /** The shell command that fixes the problem or, if there is no fix, shows the problem. */
   readonly command: string;
   readonly otherCommands?: Commands['otherCommands'];
   /** Lines with the last error and the advice. */
   readonly details?: readonly string[];
   /**
-   * The problems that this finding replaces, as far as they were diagnosed. The finding has the
-   * subject and diagnosis of the first.
+   * The diagnosed problems that this finding summarises. The finding has the subject and diagnosis
+   * of the first problem.
    */
   readonly problems?: readonly Problem[];
   readonly retries?: { readonly cause: string; readonly count: number };
@@ -190,7 +194,9 @@ export type Finding = Partial<Problem> & {
   };
 };
 
-/** What nobody may take for fine; the command, where there is one, shows it. */
+/**
+ * A check that could not be made, and must not count as passed. `command` helps to check by hand.
+ */
 export type Unchecked = {
   readonly what: string;
   readonly why: string;
@@ -198,7 +204,7 @@ export type Unchecked = {
   readonly command?: string;
 };
 
-/** Something that was read and is sound. */
+/** A check that passed. */
 export type Checked = { readonly what: string; readonly found: string };
 
 /** The outcome of one or more checks. */
@@ -210,7 +216,7 @@ export type CheckResult = {
   readonly notes?: readonly Finding[];
 };
 
-/** Several outcomes as one. */
+/** Merges the outcomes of several checks. */
 export const merged = (outcomes: readonly CheckResult[]): Required<CheckResult> => ({
   findings: outcomes.flatMap(({ findings = [] }) => findings),
   notChecked: outcomes.flatMap(({ notChecked = [] }) => notChecked),

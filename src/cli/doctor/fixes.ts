@@ -36,10 +36,13 @@ const members = (fields: object): string => JSON.stringify(fields).slice(1, -1);
 /** A JavaScript string literal. */
 const js = (text: string): string => JSON.stringify(text);
 
-/** With pnpm or `npx`, the client cannot be found by its name from the user's folder. */
+/**
+ * The Pub/Sub client's full path. With pnpm or `npx`, its name does not resolve in the user's
+ * folder.
+ */
 const pubsubPath = () => createRequire(import.meta.url).resolve('@google-cloud/pubsub');
 
-/** A call of the Pub/Sub client for an emulator, and otherwise the `gcloud` command. */
+/** Builds a fix: a call of the Pub/Sub client on an emulator, and otherwise a `gcloud` command. */
 const pubsubAt = (emulator: string | undefined) => (call: string, command: string) =>
   emulator === undefined
     ? command

@@ -34,12 +34,12 @@ import { type DeployedFunction, queuesOf } from './terraform-output.ts';
 export type Asked = {
   readonly sound: SoundSettings;
   readonly scope: Scope;
-  /** If empty: the registered ones, and on an emulator all. */
+  /** The subscriptions to check. If empty, the registered subscriptions, or on an emulator all. */
   readonly subscriptions: readonly string[];
   readonly functions?: readonly DeployedFunction[];
   readonly postgres?: PostgresTarget | undefined;
   readonly own: ReturnType<typeof ownPackage>;
-  /** Where the program lies that uses the toolkit. */
+  /** The folder of the user's program. */
   readonly folder: string;
   readonly say: (step: string) => void;
 };
@@ -48,12 +48,15 @@ type CheckedFunction = DeployedFunction & { readonly sound: SoundSettings };
 
 const closeMs = 1_000;
 const mostEntries = 50;
-/** A relay puts off an entry that it cannot publish for five minutes at most. */
+/**
+ * How far ahead to look for outbox entries. A relay postpones an entry that it cannot publish by
+ * five minutes at most.
+ */
 const restMs = 600_000;
-/** The diagnosis makes many requests, one after another. */
+/** Multiplies the timeout of the diagnosis, which makes many requests in sequence. */
 const requestsInTurn = 12;
 
-/** Asks the services side by side, and changes nothing. */
+/** Queries the services concurrently, and changes nothing. */
 export async function gatherFacts({
   sound,
   scope,
@@ -102,7 +105,8 @@ export async function gatherFacts({
         (postgres ? 'the tables in Postgres cannot be read' : 'Firestore was not reached'),
     };
     const resolved = hasDatabase ? await told(place, runtime.resolvedSettings) : unread;
-    // The findings about stored work would otherwise be those of a namesake in another project.
+    // Reject a subscription of another project. The findings about stored work would otherwise
+    // describe a different subscription with the same short name.
     for (const name of 'value' in resolved && isPubsub ? named : [])
       await operator.subscriptions.checkProject(name).catch((error: unknown) => {
         if (errorCodeOf(error) === 'INVALID_SETTINGS') throw error;
@@ -187,7 +191,7 @@ export async function gatherFacts({
       },
       ...(postgres && { postgres }),
       topics,
-      // Whoever reads dead letters is no consumer whose deadlines count.
+      // Omit dead-letter subscriptions unless they were named: consumer rules do not apply to them.
       subscriptions: subscriptions.filter(
         (one) =>
           named.includes(one.name) ||
@@ -286,15 +290,15 @@ const topicIn = (found: Subscription['found'], place: Place): string =>
   'value' in found && found.value ? nameIn(found.value.topic, place) : '';
 
 /**
- * As `connect` and this command create it: named after its topic, with the longest retention. No
- * variable need name that topic.
+ * Whether a subscription looks like the dead-letter subscriptions that `connect` and doctor's fixes
+ * create: named after its topic, with the longest retention. No variable has to name that topic.
  */
 const isMadeForDeadLetters = ({ name, found }: Subscription): boolean =>
   'value' in found &&
   found.value?.topic === name &&
   found.value.facts.retentionSeconds === longestRetentionSeconds;
 
-/** Each topic that something publishes to, once. */
+/** The topics that anything publishes to, without duplicates. */
 function neededTopics(
   services: readonly Settings[],
   subscriptions: readonly Subscription[],
@@ -387,7 +391,9 @@ async function attemptLimitsOf(
   };
 }
 
-/** As Node looks for them: in the folder of the program, then in each one around it. */
+/**
+ * Finds the installed clients as Node does: in the program's folder, then in each parent folder.
+ */
 function clientsOf(
   { dependencies, peerDependencies }: Asked['own']['manifest'],
   folder: string,

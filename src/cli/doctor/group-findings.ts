@@ -58,7 +58,8 @@ function remedyOf(group: CauseGroup, shell: Shell): Finding {
       };
     case 'missing': {
       const skip = toolkitCommand('subscriptions skip-lost', {}, cause.subscription);
-      // A restore of this database looks the same, and then a seek recovers the messages.
+      // A restored database causes the same symptom, and then a seek recovers the messages. So
+      // recommend inspecting and not skipping.
       const isUnseen = cause.reason === 'publisher-unseen';
       return {
         level: 'error',
@@ -87,7 +88,7 @@ function remedyOf(group: CauseGroup, shell: Shell): Finding {
 export function findingOfLetters(group: DeadLetterGroup): Finding {
   const { subscription, consumer, reason, count, failure, oldestAtMs, outOfOrder, latestId } =
     group;
-  // A retry runs the second of two messages with one key.
+  // No retry is recommended here, because it would run a second message under the same key.
   const needsDecision = reason === 'conflict' || reason === 'abandoned';
   const others = [needsDecision ? 'retry' : 'list', 'discard'] as const;
   return {
@@ -119,8 +120,8 @@ export function findingOfLetters(group: DeadLetterGroup): Finding {
 }
 
 /**
- * One outage can block streams with several errors. The first finding about such streams of a
- * consumer then also offers the command that resumes them all.
+ * Adds the command that resumes all of a consumer's streams to the consumer's first finding about
+ * exhausted attempts. One outage can block streams with several different errors.
  */
 export function withResumeAll(findings: readonly Finding[]): Finding[] {
   const exhausted = findings.filter(

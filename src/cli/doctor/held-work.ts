@@ -22,7 +22,7 @@ export async function heldWorkFindings(
       why: `messages for ${held.join(', ')} are held, because ${heldReason(original, projectId)}`,
       heldTopics: held,
       details: [`${heldAdvice(toolkitCommand('relay', flags))}.`],
-      // The confirmation must not be the line that an operator pastes without reading.
+      // Suggest a harmless command: an operator must not paste `--allow-project` without reading.
       command: toolkitCommand('status'),
     };
   });

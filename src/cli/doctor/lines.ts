@@ -12,11 +12,11 @@ const colours = {
   'not checked': 'gray',
 } as const;
 
-/** Coloured on a terminal, and not where NO_COLOR is set. */
+/** Colours a level's name on a terminal, unless NO_COLOR is set. */
 export const coloured = (level: keyof typeof colours): string =>
   styleText(colours[level], level, { stream: process.stdout });
 
-/** Makes the toolkit's commands in an outcome reach the data that was checked. */
+/** Adds the location to every suggested command, so that each reaches the data that was checked. */
 export function locatedResult<Part extends CheckResult>(outcome: Part, location: Location): Part {
   const add = <One extends Partial<Pick<Finding, 'command' | 'otherCommands'>>>(one: One): One => ({
     ...one,
@@ -52,7 +52,7 @@ export const problemLines = (
   ...notChecked.flatMap((one) => linesOf('not checked', one, ownCommand)),
 ];
 
-/** Checks of which a project may have hundreds: how their `what` begins, and their summary. */
+/** Checks that a project may have hundreds of: the prefix of their `what`, and their summary. */
 const repeated = [
   ['service of ', 'services of subscriptions', 'none has stopped'],
   ['subscription ', 'subscriptions', 'no problem found'],
@@ -63,7 +63,7 @@ const repeated = [
 ] as const;
 const mostOfKind = 3;
 
-/** One line for each passed check, or for all of a kind if there are many. */
+/** One line for each passed check. Many checks of the same kind are summarised in one line. */
 export function checkedLines({ checked = [] }: CheckResult): string[] {
   const kinds = Map.groupBy(
     checked,
@@ -79,8 +79,8 @@ export function checkedLines({ checked = [] }: CheckResult): string[] {
 }
 
 /**
- * @param isReadable the account was allowed to read, so nothing was checked because nothing is
- * there
+ * @param isReadable whether the account was allowed to read. If so and nothing was checked, the
+ *   project has nothing to check
  */
 export function summaryLines(
   { findings, notes, notChecked, checked }: Required<CheckResult>,
@@ -97,7 +97,7 @@ export function summaryLines(
             'If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.',
           ]),
     ];
-  // A note about a consumer concerns its messages, unlike advice on the database's settings.
+  // A note about a consumer concerns messages, so the summary must not say that nothing is wrong.
   if (checked.length > 0 && notes.some(({ consumer }) => consumer !== undefined))
     return [`no error was found, but read the warnings above${left}`];
   if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];

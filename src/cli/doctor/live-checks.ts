@@ -44,8 +44,8 @@ const isSound = ({ findings = [] }: CheckResult): boolean => findings.length ===
 const skipped = (what: string, why: string): CheckResult => ({ notChecked: [{ what, why }] });
 
 /**
- * Firestore has no `testIamPermissions`, and that of the project misses a grant on one database. So
- * it reads here, and writes later.
+ * Checks database access with a real read; the probes test writes later. Firestore has no
+ * `testIamPermissions`, and the project-level call misses a grant on a single database.
  */
 export async function checkDatabase({
   place,
@@ -79,7 +79,10 @@ export const checkPostgres = async (
 ): Promise<CheckResult> =>
   decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
 
-/** Whether Pub/Sub is an emulator that enforces no grants. Only a strict one lists its accounts. */
+/**
+ * Whether Pub/Sub is an emulator that enforces no grants. Only a strict emulator serves
+ * `/accounts`.
+ */
 export async function isPermissiveEmulator(place: Asking): Promise<boolean> {
   const { pubsub } = place.emulators;
   if (pubsub === undefined) return false;
@@ -117,9 +120,7 @@ const foundIn = (subscriptions: readonly Subscription[]) =>
     'value' in found && found.value ? [{ name, found: found.value }] : [],
   );
 
-/**
- * The topics that the service publishes to: those that are named, and those of its dead letters.
- */
+/** Checks the topics that the service publishes to: the named topics and the dead-letter topics. */
 export async function checkTopics(
   live: Live,
   named: readonly string[],
@@ -169,7 +170,8 @@ export async function checkSubscriptions(
     const exists = usableSubscriptionsOf(facts, () => []);
     if (!isSound(exists)) return exists;
     const [one] = foundIn([subscription]);
-    // Whether it is pulled is known only once it can be read.
+    // Whether the subscription is pulled is known only once it can be read, so check that grant
+    // first.
     const needed: Permission = one ? 'pubsub.subscriptions.consume' : 'pubsub.subscriptions.get';
     const grants = one?.found.push
       ? {}
@@ -216,7 +218,8 @@ export async function checkPushes(
   if (pushes.length === 0) return skipped('push', 'no subscription that was read pushes');
   const expected = { account: settings.PUSH_ACCOUNT, audience: settings.PUSH_AUDIENCE };
   const outcomes = pushes.map(({ name, push }) => decidePush(place, name, push, expected));
-  // A task wakes the service for what is due later, as the account of the subscription.
+  // A task wakes the service for work that is due later. The task calls as the subscription's push
+  // account, so the service must be allowed to act as that account.
   const waking =
     !live.scope.isFunctions && runtime.config.delays.queues.length > 0 && outcomes.every(isSound)
       ? pushes.map(({ push }) => push.account)
@@ -291,8 +294,8 @@ export async function checkQueues(live: Live): Promise<CheckResult> {
 }
 
 /**
- * A release on App Engine records itself in the database that it reads. For any other, the delay
- * probe tells.
+ * Checks that the release service reads this database. On App Engine, the service records itself in
+ * the database that it reads. For any other release service, the delay probe gives the answer.
  */
 export async function checkReleaseDatabase({ place, scope, runtime }: Live): Promise<CheckResult> {
   const what = 'release database';

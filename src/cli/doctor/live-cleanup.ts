@@ -13,22 +13,22 @@ import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
 import { followUpsOf } from './live-tasks.ts';
 
-/** For an attempt that began just before its task was deleted. */
+/** The wait for an attempt that began just before its task was deleted. */
 const graceMs = 2_000;
 /** Longer than an attempt of a task may take by default. */
 const longestAttemptMs = 660_000;
 
 const unlessGone = (deleting: Promise<unknown>) =>
   deleting.catch((error: unknown) => {
-    // A completed task gives FAILED_PRECONDITION for a while.
+    // Deleting a task that has recently completed fails with FAILED_PRECONDITION.
     const status = statusOf(error);
     if (status !== grpcCode.notFound && status !== grpcCode.failedPrecondition) throw error;
   });
 
 /**
  * Cancels a delayed probe and deletes its task.
- * @returns whether its entry may be deleted: a release that finds no entry for its task publishes a
- * dead letter
+ * @returns whether the ledger entry may be deleted. A release service that finds no entry for its
+ *   task publishes a dead letter
  */
 async function endDelay(live: Live, id: string): Promise<boolean> {
   const { runtime } = live;
@@ -61,8 +61,8 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
 }
 
 /**
- * Waits a little for an attempt that is under way.
- * @returns whether the task is known to have none
+ * Waits briefly for a task's running attempt to end.
+ * @returns whether the task is known to have no running attempt
  */
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
   // A worker that has begun a stored task has claimed its entry, or does so within the grace
@@ -82,7 +82,7 @@ async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promi
   }
 }
 
-/** Deletes the tasks that have probed URLs, and their temporary queue. It may be repeated. */
+/** Deletes the tasks that have probed URLs, and their temporary queue. Safe to repeat. */
 export async function removeRouteProbes({ admin }: Live, names: readonly string[] = []) {
   const queues = names.filter((name) => !name.includes('/tasks/'));
   const tasks = names.filter((name) => !queues.some((queue) => name.startsWith(queue)));
@@ -93,9 +93,9 @@ export async function removeRouteProbes({ admin }: Live, names: readonly string[
 }
 
 /**
- * Deletes the tasks, documents and temporary resources of a run. It may be repeated.
- * @returns whether nothing is left, which is not so while the release may still be working on its
- * task
+ * Deletes the tasks, documents and temporary resources of a run. Safe to repeat.
+ * @returns whether everything is deleted; false while the release service may still be working on a
+ *   task
  */
 export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Promise<boolean> {
   const { pubsub, admin } = live;
@@ -127,7 +127,8 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
 }
 
 /**
- * Acks every message of the probe subscription, by the store's clock: this machine's may be wrong.
+ * Acks every message of the probe subscription with a seek. Uses the store's clock, because this
+ * machine's clock may be wrong.
  */
 export async function purge({ runtime, pubsub }: Live, topic: string): Promise<void> {
   const { nowMs } = await (await runtime.store()).delays.look(ledgerKeyOf(topic));

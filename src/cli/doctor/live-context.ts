@@ -14,13 +14,13 @@ export type Live = {
   readonly environment: Environment;
   readonly scope: Scope;
   readonly functions: readonly DeployedFunction[];
-  /** The email of the account that it runs as; a placeholder if that is unknown. */
+  /** The email of the account that doctor runs as; `unknownAccount` if the email is unknown. */
   readonly account: string;
-  /** On an emulator that is known not to be strict. */
+  /** True on an emulator that is known to enforce no permissions. */
   readonly allowsAll?: boolean;
   /**
-   * For checks and cleanup. The probes have a runtime of their own, which is closed before the
-   * cleanup.
+   * The runtime for checks and cleanup. The probes have their own runtime, which is closed before
+   * the cleanup.
    */
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;
@@ -29,9 +29,9 @@ export type Live = {
   readonly readJobs: CloudAdmin['jobs'] | undefined;
 };
 
-/** The account of a person, whose email is unknown. */
+/** The placeholder for a personal account, whose email is unknown. */
 export const unknownAccount = 'ACCOUNT';
 
-/** Who needs a role that only `doctor` uses. */
+/** The IAM member to name when suggesting a role that only `doctor` uses. */
 export const memberOf = ({ account }: Live): string =>
   account === unknownAccount ? 'user:EMAIL' : account;

@@ -4,16 +4,18 @@ import { refuseUnreadable, settledGet, settledPut } from '../../shared/core/reco
 import { system } from '../../shared/core/time.ts';
 
 const lockKey = coordinationIds.probeLock;
-/** So long a run waits behind one that was killed. */
+/** The lock's lease, and so the longest wait behind a run that was killed. */
 const leaseMs = 15_000;
 const renewEveryMs = 3_000;
-/** Runs that cannot be cleaned up are forgotten in the end. */
+/**
+ * The most earlier runs that the lock lists. Runs that cannot be cleaned up eventually drop out.
+ */
 const mostRuns = 20;
 
 /**
  * Lets one run at a time use the probe subscription. A run is listed in the lock before it creates
- * anything, so the next one cleans up after it.
- * @param onLost called if another run has taken over, as after this process was suspended
+ * anything, so that the next run can remove its leftovers.
+ * @param onLost called if another run has taken over, for example after this process was suspended
  */
 export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void) {
   const parts = { store: store.locks, system, storeTimeoutMs: leaseMs };
@@ -57,7 +59,7 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
       runId: run.name,
       runs: [...runs.filter(({ name }) => name !== run.name).slice(-mostRuns), run],
     } as const;
-    // Not repeated after an error: a refusal must show at once.
+    // The write is not retried after an error, so that a denied permission shows at once.
     const result = await store.locks.put(lockKey, record, current?.version ?? 'absent', 'forever');
     if (!('version' in result)) return false;
     held = { record, version: result.version };
@@ -66,13 +68,15 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
   };
 
   return {
-    /** @returns false while another run holds it */
+    /** @returns false while another run holds the lock */
     tryTake(): Promise<boolean> {
       const taking = take();
       writing = taking.catch(() => {});
       return taking;
     },
-    /** Replaces the entry of this run, if it holds the lock. Call it before creating more. */
+    /**
+     * Updates this run's entry if the run holds the lock. Call this before creating more resources.
+     */
     update(changed: ProbeRun): Promise<void> {
       const updating = writing.then(async () => {
         if (!held) return;
@@ -85,12 +89,12 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
       writing = updating.catch(() => {});
       return updating;
     },
-    /** The runs to clean up after, this one last; none unless it holds the lock. */
+    /** The runs that need a cleanup, with this run last. Empty unless this run holds the lock. */
     async runs(): Promise<readonly ProbeRun[]> {
       await writing;
       return held?.record.runs ?? [];
     },
-    /** @param left the runs that the next one is to clean up after */
+    /** @param left the runs whose leftovers the next run must remove */
     async release(left: readonly ProbeRun[]): Promise<void> {
       cancel();
       await writing;

@@ -1,8 +1,8 @@
 import type { ProbeRun } from '../../shared/backends/store/probes.ts';
 
-/** The names of everything that a run creates. Its own name is also its consumer's. */
+/** The names of everything that a run creates. The run's name is also used as its consumer name. */
 export const namesOf = ({ name }: Pick<ProbeRun, 'name'>) => ({
-  /** Of the temporary topic, and of its subscription. */
+  /** The name of the temporary topic and of its subscription. */
   topic: `${name}-probe`,
   once: `${name}-once`,
   ordered: `${name}-ordered`,

@@ -22,9 +22,9 @@ import type { Until } from './live-steps.ts';
 import { followUpsOf, readTask } from './live-tasks.ts';
 
 const delayMs = 1_000;
-/** How long a running worker has to release a stored probe. */
+/** How long doctor lets a running worker release a stored probe before doing so itself. */
 const workersFirstMs = 1_000;
-/** The cancelled probe is never due while a run lasts. */
+/** The delay of the probe that is cancelled: long enough that it is never due during a run. */
 const cancelledDelayMs = 3 * 3_600_000;
 
 /**
@@ -44,7 +44,7 @@ export function createProbes(
     postgres,
     delays: { storesTasks },
   } = live.runtime.config;
-  // An emulator has no App Engine of its own, so there `connect` releases its messages itself.
+  // An emulator has no App Engine, so on an emulator `connect` releases its own messages.
   const standsIn =
     !storesTasks &&
     place.emulators.tasks !== undefined &&
@@ -69,7 +69,7 @@ export function createProbes(
     delays: { ...given.delays, checksRelease: false, isOnAppEngine: standsIn },
   };
 
-  /** The warnings of the library, which say why a call that resolved has not done all its work. */
+  /** The library's warnings, which explain why a successful call left part of its work undone. */
   const warnings: { readonly delayId?: string; readonly reason?: string; readonly text: string }[] =
     [];
   const note = (fields: object, text: string) => void warnings.push({ ...fields, text });
@@ -77,7 +77,7 @@ export function createProbes(
   let duplicates = 0;
   const meter: Meter = {
     record: (name) => void (name === 'ptk.dedup.duplicates' && duplicates++),
-    // It never collects, so doctor does not take the lease of the gauges from the services.
+    // Gauges are never collected, so that doctor does not take the gauge lease from the services.
     observe: () => () => {},
   };
   const runtime = openRuntime(config, { ...clients, log, meter });
@@ -125,7 +125,7 @@ export function createProbes(
       return release(...call);
     };
     const listener = Object.assign(noting, { fetch: release.fetch });
-    // On standby it gets only the tasks of its own service.
+    // With `standby`, the listener gets only the tasks of its own service.
     standIn ??= serveReleases(runtime, listener, {
       queues: config.delays.queues,
       service: run.name,
@@ -205,7 +205,7 @@ export function createProbes(
 
     async inOrder(until: Until): Promise<CheckResult> {
       const keyOf = (sequence: number) => `${names.ordered}-${sequence}`;
-      // `publish` numbers messages in order, so these get their numbers by hand.
+      // `publish` would number the messages in order, so the sequence numbers are set by hand.
       const sendNumber = (sequence: number) => {
         const position = {
           [attribute.stream]: names.ordered,
@@ -234,8 +234,8 @@ export function createProbes(
         { key: names.committed, stream: names.committed, text },
         { key: names.unordered, text },
       ];
-      // Not a user transaction: on Firestore, that would leave a commit receipt which the cleanup
-      // cannot find.
+      // Use the store's own transaction. On Firestore, a user transaction would leave a commit
+      // receipt that the cleanup cannot find.
       await (await runtime.store()).transaction((transaction) =>
         runtime.publish(topic, messages, transaction),
       );
@@ -283,8 +283,8 @@ export function createProbes(
         if ('unchecked' in state) return undefined;
         const later = state.value || !followUp ? undefined : await readTask(live, followUp);
         if (later && 'unchecked' in later) return undefined;
-        // Read after the task, so that it shows what the failed attempt wrote. A claimed entry
-        // never becomes pending again.
+        // Read the entry after the task, so that the entry shows what the failed attempt wrote. A
+        // claimed entry never becomes pending again.
         const latest = await entryOf(names.delayed);
         const { state: now } = latest.record;
         const releasing = { ...probe, hasClaimed: now === 'releasing' };
@@ -292,8 +292,8 @@ export function createProbes(
         if (later?.value) return decideGivenUp(place, releasing);
         if (!state.value)
           return now === 'pending' && latest.task === task && decideEnded(releasing);
-        // A release up to 0.2.0 would keep an unknown task, so only one that refuses tasks gets a
-        // probe, which asks for the reason.
+        // Ask for the reason with another probe only if the release service refuses tasks. Versions
+        // up to 0.2.0 would leave an unknown task in the queue.
         const refusal =
           now === 'pending' && isRefusal(httpStatusOf(state.value))
             ? await routes.askRelease(until, config.delays.release, first.queue)

@@ -36,7 +36,7 @@ function requestOf({ kind, subscription, url, token }: PushRoute) {
   const request = { url, ...oidcFieldsOf({ url, token }) };
   // A function up to 0.3.0 would turn a POST into a dead letter.
   if (kind !== 'receive') return { ...request, httpMethod: 'PUT' };
-  // A receiver of 0.3.0 takes this for a wake-up, and runs only what is due anyway.
+  // A receiver of 0.3.0 treats this body as a wake-up, and runs only work that is due anyway.
   const body = wakeBodyOf({ subscription: shortName(subscription), atMs: 0 });
   const headers = { 'Content-Type': 'application/json' };
   return { ...request, httpMethod: 'POST', headers, body: Buffer.from(body).toString('base64') };
@@ -66,9 +66,9 @@ export function createRouteProbes(
     const work = async () => {
       await list([...created]);
       return call().catch((error: unknown) => {
-        // A repeated call finds what its first attempt has created.
+        // The resource may exist because an earlier attempt of this call created it.
         if (statusOf(error) === grpcCode.alreadyExists) return undefined;
-        // What was refused does not exist, and its deletion may be refused too.
+        // A denied call created nothing, and a deletion might be denied too, so skip the cleanup.
         if (statusOf(error) === grpcCode.permissionDenied) created.delete(name);
         throw error;
       });
@@ -78,7 +78,10 @@ export function createRouteProbes(
     return done;
   };
 
-  /** Gives up before the step does, so that one silent URL does not hide the others' results. */
+  /**
+   * Polls for a probe's result. Gives up before the step times out, so that one silent URL does not
+   * hide the results of the others.
+   */
   const resultOf = (until: Until, task: string, deadlineMs: number): Promise<ProbeResult> =>
     until('a probe has had no response', async () => {
       const state = await readTask(live, task);
@@ -91,7 +94,10 @@ export function createRouteProbes(
       return httpStatusOf(known) === 0 ? 'silent' : known;
     });
 
-  /** A new queue may refuse tasks for a minute. @returns false if it still does at the deadline */
+  /**
+   * Creates a task, with retries, because a new queue may refuse tasks for a minute.
+   * @returns false if the queue still refuses at the deadline
+   */
   const createTask = async (queue: string, task: object, deadlineMs: number): Promise<boolean> => {
     for (; !isClosed && clock.monotonicMs() < deadlineMs; await pause(clock, 1_000))
       try {
@@ -148,7 +154,7 @@ export function createRouteProbes(
           ? { notChecked }
           : skipped('no subscription that was read pushes');
       if (runtime.config.lacksTasksEmulator) return skipped('CLOUD_TASKS_EMULATOR_HOST is not set');
-      // `place.timeoutMs` is half of the step's time.
+      // `place.timeoutMs` is half of the step's timeout, so this deadline is at three quarters.
       const deadlineMs = clock.monotonicMs() + 1.5 * place.timeoutMs;
       const queue = await openQueue(routes);
       if (typeof queue !== 'string') return merged([queue, { notChecked }]);
@@ -171,14 +177,14 @@ export function createRouteProbes(
     },
 
     /**
-     * Asks a release why it refuses tasks.
-     * @returns the HTTP status of its response, if it gives one that is not a success
+     * Sends a probe to learn why the release service refuses tasks.
+     * @returns the HTTP status of the response, if there is a response and it is not a success
      */
     async askRelease(until: Until, release: ReleaseTarget, queue: string) {
       const id = probeIdOf(run, { kind: 'release' });
       const name = `${queue}/tasks/${id}`;
-      // Should it accept this task after all, 0.3.0 sees a wake-up, and earlier versions see a
-      // later format, which they leave in the queue.
+      // The body is harmless if the service accepts the task after all: 0.3.0 sees a wake-up, and
+      // earlier versions see a newer format, which they leave in the queue.
       const body = Buffer.from(JSON.stringify({ ptkWake: 1, subscription: run, v: 2 }));
       const scheduler = runtime.tasks.schedulerFor(release);
       await create(name, () =>
@@ -188,7 +194,9 @@ export function createRouteProbes(
       return typeof result === 'string' ? undefined : httpStatusOf(result);
     },
 
-    /** Waits for the calls in flight. @returns the names of what it may have created */
+    /**
+     * Waits for the calls in flight. @returns the names of the resources that may have been created
+     */
     async close(): Promise<readonly string[]> {
       isClosed = true;
       await Promise.allSettled(creating);

@@ -63,7 +63,10 @@ export async function createStage(
     lock.update({ ...run, routeResources }),
   );
   const probes = createProbes(live, run, topic, clients, routes);
-  /** What was refused was not created, and its deletion would be refused too. */
+  /**
+   * The resources to delete. A resource whose creation was denied is left out, because its deletion
+   * would be denied too.
+   */
   let toClean = { ...run, hasOwnTopic: false, ownQueue: '' };
   let isPulling = false;
   let creating: Promise<unknown> = Promise.resolve();

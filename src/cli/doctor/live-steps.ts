@@ -11,8 +11,8 @@ export type Step = Required<CheckResult> & {
 };
 
 /**
- * Polls until `read` gives a truthy value.
- * @param awaited what has not happened if the step times out meanwhile
+ * Polls until `read` returns a truthy value.
+ * @param awaited the failure text if the step times out, such as "a probe has had no response"
  */
 export type Until = <T>(
   awaited: string,
@@ -73,8 +73,8 @@ export function createSteps({
   };
 
   /**
-   * After an interrupt it runs only a step with `mayInterrupt` false.
-   * @returns whether it ran, and found no error
+   * Runs a step. After an interrupt, only steps with `mayInterrupt` set to false still run.
+   * @returns whether the step ran and found no error
    */
   const run = async (
     name: string,
@@ -107,7 +107,7 @@ export function createSteps({
   return { run, steps: steps as readonly Step[] };
 }
 
-/** The step's line, and below it each fix and whatever else it found. */
+/** Formats a step: its status line, followed by each fix and any further results. */
 export function stepLines({
   name,
   status,

@@ -6,23 +6,23 @@ import { ledgerTaskId, taskQueueOf } from '../../shared/delay/tasks.ts';
 import { told } from './ask.ts';
 import type { Live } from './live-context.ts';
 
-/** The value is `undefined` once the task has ended. */
+/** Reads a task's state. The value is `undefined` once the task has ended. */
 export const readTask = ({ place, admin }: Live, task: string) =>
   told<TaskState | undefined>(place, () => admin.task(task), [
     [grpcCode.notFound, undefined],
     [grpcCode.failedPrecondition, undefined],
   ]);
 
-/** The least time between two of these tasks. */
+/** The minimum time between two follow-up tasks (see `followUpsOf`). */
 const intervalMs = 60_000;
-/** More than the longest step. */
+/** Enough follow-up tasks to cover more than the longest step. */
 const mostFollowUps = 100;
 
 /**
- * A release that reaches `DELAY_MAX_ATTEMPTS` ends the task, and creates a later one under a name
- * that the ledger does not record.
- * @param queues those of the release
- * @returns every name that such a task may have by now, oldest first
+ * Lists the follow-up tasks of a delayed message. After `DELAY_MAX_ATTEMPTS`, the release service
+ * ends the task, and creates a later task under a name that the ledger does not record.
+ * @param queues the release service's queues
+ * @returns every name that a follow-up task may have by now, oldest first
  */
 export function followUpsOf(
   record: DelayRecord,

@@ -41,7 +41,10 @@ export type LiveCall = {
   readonly scope: Scope;
   readonly functions: readonly DeployedFunction[];
   readonly subscriptions: readonly string[];
-  /** Only their URLs and schedules are checked: the service has no grants on them. */
+  /**
+   * The subscriptions of functions. Only their URLs and schedules are checked, because the service
+   * has no grants on these subscriptions.
+   */
   readonly functionSubscriptions: readonly string[];
   readonly postgres: PostgresTarget | undefined;
   readonly location: Location;
@@ -80,7 +83,7 @@ export async function runLive({
     GOOGLE_CLOUD_PROJECT: await findProject(given),
     PROBE_TOPIC: probeTopic,
   });
-  // A request times out before its step does, so that the step can say which one it was.
+  // A request times out before its step does, so that the step can name the slow request.
   const place = {
     ...placeOf(settings, environment, ownPackage().folder, postgres?.place),
     timeoutMs: timeoutMs / 2,
@@ -198,7 +201,7 @@ function timeoutOf(seconds = '60'): number {
 }
 
 /**
- * Its subscription is purged, so a topic with real messages must never be taken for it.
+ * Rejects a probe topic that may carry real messages, because doctor purges its subscription.
  * @throws INVALID_SETTINGS
  */
 function checkProbeTopicName(topic: string, usersOwn: readonly string[]): void {
@@ -214,13 +217,13 @@ function checkProbeTopicName(topic: string, usersOwn: readonly string[]): void {
 
 /**
  * @returns whether every service answers
- * @throws SERVICE_UNAVAILABLE if it is unknown why one does not
+ * @throws SERVICE_UNAVAILABLE if a service fails for an unknown reason
  */
 async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run): Promise<boolean> {
   const [queue] = runtime.config.delays.queues;
   let unknown: CheckResult['notChecked'] = [];
   const isReached = await run('services', async () => {
-    // Postgres is asked in the step "database".
+    // Postgres is checked later, in the step "database".
     const store = place.postgres ? undefined : await runtime.store();
     const [ofPubsub, firestore, tasks] = await Promise.all([
       reachOf('pubsub', place, () => pubsub.getTopics({ autoPaginate: false, pageSize: 1 })),
@@ -255,8 +258,9 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
 }
 
 /**
- * Why probes cannot be sent: all of them, those that query, the delayed ones, and those of URLs. A
- * cause is reported once, by its own step.
+ * For each kind of probe, the reason why it cannot be sent, or false. The kinds are all probes,
+ * probes that query, delayed probes, and URL probes (`tasks`). Each cause is reported once, by its
+ * own step.
  */
 type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays' | 'tasks']: string | false };
 
@@ -280,7 +284,7 @@ async function check(
   const noDatabase = scope.without.database || (!isReadable && 'the step "database" failed');
   const onDatabase = (name: string, work: () => Promise<CheckResult>) =>
     unless(noDatabase, name, work);
-  // A migration creates the indexes of Postgres.
+  // The index checks are only for Firestore. On Postgres, a migration creates the indexes.
   const onFirestore = async (name: string, work: () => Promise<CheckResult>) =>
     place.postgres !== undefined || onDatabase(name, work);
   if (place.postgres) live = { ...given, allowsAll: await checks.isPermissiveEmulator(place) };
@@ -344,7 +348,7 @@ async function probe(
   return !without.database && all;
 }
 
-/** Checks what calls the services from outside: pushes and schedules. */
+/** Checks the external callers of the services: push subscriptions and scheduled jobs. */
 async function checkRoutes(
   live: Live,
   { routes }: Stage,

@@ -54,7 +54,7 @@ export async function fieldsOf(
     place.emulators.firestore !== undefined &&
     indexes.every(({ isThere }) => 'value' in isThere && isThere.value)
   ) {
-    // Only an emulator that enforces nothing serves these queries without an index.
+    // If the queries succeeded although no index is listed, the emulator does not enforce indexes.
     const listed = await told(place, admin.firestore.indexes);
     if ('value' in listed && listed.value.length === 0)
       return { wanted, found: { unchecked: unenforced } };

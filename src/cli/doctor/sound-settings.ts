@@ -10,8 +10,8 @@ import type { WrongSetting } from './facts.ts';
 export type SoundSettings = ReturnType<typeof soundSettings>;
 
 /**
- * Every setting, with its default where the variable is wrong, and what is wrong with each of
- * these.
+ * Reads all settings, and uses the default for each invalid variable. Also returns what is wrong
+ * with each invalid variable.
  */
 export function soundSettings(given: Environment) {
   if (trimAndUnquote(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
@@ -43,6 +43,9 @@ export function soundSettings(given: Environment) {
   return { settings: texts, numbers, wrong, environment };
 }
 
-/** The variable that a refusal names; of one that lacks another, the one that asks for it. */
+/**
+ * The variable that a validation error is about. If variable A needs a missing variable B, this is
+ * A.
+ */
 const blamedIn = (refusal: string): string =>
   /^\w+ is not set; (\w+)=/.exec(refusal)?.[1] ?? /^\w+/.exec(refusal)?.[0] ?? '';

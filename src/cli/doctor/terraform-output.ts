@@ -10,13 +10,13 @@ import { readFileArgument } from '../command-line/json-argument.ts';
 
 type Variables = Readonly<Record<string, string>>;
 
-/** A function of the root module. */
+/** A function that Terraform's root module has deployed. */
 export type DeployedFunction = {
   /** Its key in the outputs, such as `fifo` or `route-billing`. */
   readonly name: string;
   readonly kind: FunctionKind;
   readonly variables: Environment;
-  /** Empty if the outputs do not show it. */
+  /** The function's subscription; empty if the outputs do not show it. */
   readonly subscription: string;
 };
 
@@ -25,9 +25,12 @@ export type TerraformOutput = {
   readonly variables?: Variables;
   /** The full names of that service's subscriptions. */
   readonly subscriptions: readonly string[];
-  /** Beside such a service, the subscriptions of the root module's functions. */
+  /**
+   * The subscriptions of the root module's functions, if the outputs also describe a single
+   * service.
+   */
   readonly functionSubscriptions?: readonly string[];
-  /** Dedup is last, because its variables may name no database. */
+  /** The dedup function is listed last, because its variables may name no database. */
   readonly functions?: readonly DeployedFunction[];
 };
 
@@ -60,8 +63,8 @@ const functionsIn = (environments: Output, subscriptions: Output): DeployedFunct
   });
 
 /**
- * The variables in the JSON of `terraform output -json`, with or without the name of an output.
- * @throws INVALID_SETTINGS, which never quotes the JSON: it holds sensitive outputs too
+ * Parses the JSON of `terraform output -json`, run with or without the name of an output.
+ * @throws INVALID_SETTINGS, which never quotes the JSON, because the JSON holds sensitive outputs
  */
 export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
   let outputs: Record<string, { readonly value?: unknown } | null>;

@@ -23,9 +23,9 @@ type Parts = {
   readonly report: (line: string) => void;
 };
 
-/** With pauses of up to a minute, these retries outlast several periods of a quota. */
+/** With pauses of up to a minute, this many retries outlast several quota periods. */
 const maxRetries = 15;
-/** CI systems end a job that prints nothing for a long time. */
+/** Progress is printed at least this often, because CI systems end a job that stays silent. */
 const reportEveryMs = 60_000;
 
 const failed = (what: string, reason: string) =>
@@ -68,11 +68,11 @@ export async function applyIndexFile(
     else operations.delete(what);
   }
 
-  /** Stops at the first unfinished operation, to use little of the quota. */
+  /** Polls the pending operations. Stops at the first unfinished operation, to save quota. */
   async function pollOperations(): Promise<void> {
     for (const [what, name] of operations) {
-      // An account may be allowed to change indexes, but not to read operations. The lists then
-      // show the outcome.
+      // An account may be allowed to change indexes, but not to read operations. The index and
+      // field listings then show the outcome.
       track(what, await retrying(() => admin.operation(name)).catch(() => ({})));
       if (operations.has(what)) return;
     }
@@ -115,7 +115,7 @@ export async function applyIndexFile(
     const open = steps.filter(({ what, state }) => state !== 'ready' || operations.has(what));
     if (!open[0]) return [...changed];
     let hasSent = false;
-    // Firestore aborts changes that arrive together.
+    // Send the changes one at a time, because Firestore aborts changes that arrive together.
     for (const step of open) hasSent = (await advance(step)) || hasSent;
     if (hasSent) continue;
     const line = `${steps.length - open.length} of ${steps.length} ready; waiting for the ${open[0].what}`;

@@ -36,7 +36,8 @@ export function decideSteps({ indexes, fieldOverrides }: IndexFile, existing: Ex
     .map((field): Step => {
       const step = fieldStep(field, existing);
       const { what, collection } = step;
-      // Running services use the automatic indexes until the collection's own indexes are ready.
+      // A `*` exemption waits until the collection's own indexes are ready, because running
+      // services use the automatic indexes until then.
       const isEarly =
         field.fieldPath === '*' &&
         queried.some((other) => other.collection === collection && other.state !== 'ready');
@@ -45,7 +46,10 @@ export function decideSteps({ indexes, fieldOverrides }: IndexFile, existing: Ex
   return [...queried, ...exempt];
 }
 
-/** Firestore appends the document name to an index, in the direction of the last field. */
+/**
+ * A comparable form of an index. Ignores the document name, which Firestore appends to an index in
+ * the direction of the last field.
+ */
 function shapeOf({ queryScope, apiScope = 'ANY_API', fields = [] }: AdminIndex): string {
   const [before, last] = [fields.at(-2), fields.at(-1)];
   const isImplied = last?.fieldPath === '__name__' && last.order === before?.order;
@@ -128,7 +132,7 @@ function fieldStep(wanted: WantedField, { fields }: Existing): Step {
 /** How often this run has requested a change, and when it last did. */
 export type Requested = { readonly count: number; readonly atMs: number };
 
-/** The lists may show a change later than Firestore accepts it. */
+/** How long Firestore's listings may take to show a change that Firestore has accepted. */
 const listLagMs = 20_000;
 const maxRequests = { missing: 10, broken: 1 };
 
@@ -150,8 +154,8 @@ const transientCodes: readonly unknown[] = [4, 8, 10, 13, 14];
 export const isTransient = (code: unknown): boolean => transientCodes.includes(code);
 
 /**
- * Whether a rejection may mean that another run, or a request whose response was lost, has made the
- * change. The next list shows whether that is so.
+ * Whether a rejection may mean that the change was already made, by another run or by a request
+ * whose response was lost. The next listing settles the question.
  */
 export const mayBeApplied = (
   { kind }: Change,

@@ -105,7 +105,8 @@ function checkTarget({ projectId, database, emulator, hasPubsubEmulator }: Targe
 
 async function checkDatabase(admin: FirestoreAdmin, database: string): Promise<void> {
   const found = await admin.database().catch((error: unknown) => {
-    // The changes do not need the permission for this call, and have their own retries.
+    // Ignore denials and quota errors: the changes do not need this call's permission, and they
+    // have their own retries.
     const code = codeOf(error);
     if (code === grpcCode.permissionDenied || code === grpcCode.resourceExhausted) return undefined;
     throw error;

@@ -3,7 +3,7 @@ import { monthMs } from './quantities.ts';
 import type { Load, Usage } from './usage.ts';
 import { type Measure, total, type Way } from './ways.ts';
 
-/** A line of a month's bill. */
+/** One line of the monthly bill. */
 export type Item = {
   readonly item: string;
   readonly amount: number;
@@ -12,8 +12,8 @@ export type Item = {
 };
 
 /**
- * Terraform's defaults. A function has one CPU; ten instances of the release take what one queue
- * dispatches.
+ * Terraform's defaults. A function has one CPU. Ten instances of the release service can handle the
+ * dispatches of one queue.
  */
 export const deployed = {
   concurrency: 20,
@@ -25,15 +25,15 @@ export const deployed = {
 
 const monthSeconds = monthMs / 1_000;
 const monthHours = monthSeconds / 3_600;
-/** Cloud Tasks bills an operation for each so many bytes of a task. */
+/** Cloud Tasks bills one operation for each chunk of this size in a task. */
 const taskChunkBytes = 32_000;
 /**
- * An instance of App Engine is billed for so long after its last request, one of a function in
- * steps of so long.
+ * App Engine bills an instance for `lingerSeconds` after its last request. A function is billed in
+ * steps of `billedStepMs`.
  */
 const lingerSeconds = 900;
 const billedStepMs = 100;
-/** Memorystore's capacity tiers, by their least size in GiB. */
+/** Memorystore's capacity tiers, with their minimum sizes in GiB. */
 const cacheTiers = [
   [1, 'M1'],
   [5, 'M2'],
@@ -120,12 +120,15 @@ export const sum = (values: readonly number[]): number =>
   values.reduce((all, value) => all + value, 0);
 
 /**
- * The share of the time with a request under way, where they come at random and so many are under
- * way on average.
+ * The share of time in which at least one request is running, for random (Poisson) arrivals with an
+ * average of `requests` concurrent requests.
  */
 const busyShare = (requests: number): number => 1 - Math.exp(-requests);
 
-/** The cheapest instance that is large enough: the smallest of the next tier may cost less. */
+/**
+ * The cheapest Memorystore instance that is large enough. The smallest instance of a higher tier
+ * may cost less than an exact fit.
+ */
 function cacheOf(neededGib: number, prices: Prices): Item {
   const size = Math.ceil(neededGib);
   return cacheTiers

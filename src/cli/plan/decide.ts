@@ -8,11 +8,11 @@ import { type CountedWay, nameOf, type Way } from './ways.ts';
 export type Offer = {
   readonly name: string;
   readonly way: Way;
-  /** Of a month. */
+  /** The monthly cost. */
   readonly cost: number;
-  /** The hard limits that rule it out. */
+  /** The hard limits that this setup exceeds. */
   readonly exceeds: readonly string[];
-  /** What it gives up or asks for, beyond the way that was named. */
+  /** The drawbacks of this setup, compared with the setup that the user asked for. */
   readonly tradeOffs: readonly string[];
 };
 
@@ -21,9 +21,12 @@ export type MonthPlan = Omit<Offer, 'tradeOffs'> & {
   readonly prices: Prices;
   readonly items: readonly Item[];
   readonly limits: readonly Limit[];
-  /** Every way with the same features in the same place, the cheapest first. */
+  /** Every setup with the same features and the same `via`, the cheapest first. */
   readonly ways: readonly Offer[];
-  /** Names: of those that are not ruled out, and of those that also have no trade-off. */
+  /**
+   * The name of the cheapest setup within the hard limits. The next field also excludes setups with
+   * a trade-off.
+   */
   readonly cheapest: string | null;
   readonly cheapestWithoutTradeOff: string | null;
 };
@@ -76,8 +79,8 @@ export function planMonth(
 }
 
 /**
- * Those of the same `via`: what processes of the user's own cost is not known, so they compare with
- * no function.
+ * The setups to compare with `asked`. They have the same `via`, because the cost of the user's own
+ * processes is unknown, and so cannot be compared with the cost of functions.
  */
 function alternativesOf(
   table: readonly CountedWay[],
@@ -87,9 +90,10 @@ function alternativesOf(
   const consumers = table
     .map(({ way }) => way)
     .filter(({ via, order, delay }) => via === asked.via && !delay && !order === !asked.order)
-    // What waiting saves a function depends on how pushes are spread over its instances.
+    // Omit setups with in-process waiting, whose savings depend on how pushes spread over
+    // instances.
     .filter(({ waits }) => !waits)
-    // Messages that come alone share no commit.
+    // `commitEvery` saves nothing unless some messages arrive early or together.
     .filter(({ commitEvery }) => !commitEvery || early + together > 0);
   if (!asked.delay) return consumers;
   const modes = asked.via === 'functions' ? delays : [asked.delay];

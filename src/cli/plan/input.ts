@@ -15,7 +15,9 @@ import {
 import type { Load } from './usage.ts';
 import { type CountedWay, countedIn, type Way } from './ways.ts';
 
-/** Both retentions of Terraform's subscriptions, and a day. */
+/**
+ * Terraform's key retention: the retention of a subscription and of its dead letters, plus a day.
+ */
 const deployedKeepMs = 39 * dayMs;
 const { ttlSeconds } = dedupOptions;
 
@@ -58,8 +60,7 @@ const quantities = {
 type Values = Invocation<'plan'>['flags'];
 
 /**
- * The way and the load that the flags describe; throws a sentence that names the flag and what it
- * may be.
+ * Parses the flags into a setup and a load. An error names the invalid flag and its allowed values.
  */
 export function needOf(
   given: Values,
@@ -70,7 +71,7 @@ export function needOf(
     order: switched(given, 'order', ['streams', 'early', 'together']),
     delay: switched(given, 'delay', ['delay-mode', 'queues']),
   };
-  // `--delay handler-less`, by analogy with `--order direct`.
+  // Accept a mode as the value, as in `--delay handler-less`, by analogy with `--order direct`.
   if (delays.some((mode) => mode === plain(values.delay ?? '')))
     Object.assign(values, {
       'delay-mode': values['delay-mode'] ?? values.delay,
@@ -145,8 +146,8 @@ export function needOf(
 }
 
 /**
- * The value of a feature's flag; undefined where it is off. A flag that is about the feature
- * switches it on.
+ * The value of `--order` or `--delay`; `undefined` if the feature is off. Any flag in `details`
+ * switches the feature on.
  */
 function switched(
   values: Values,

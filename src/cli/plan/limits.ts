@@ -7,8 +7,8 @@ import { envelopeBytes, type Load, type Usage } from './usage.ts';
 import { total, type Way } from './ways.ts';
 
 /**
- * `hard`: the way cannot go beyond it. `adjustable`: a setting or a quota lifts it. `guideline`:
- * beyond it latency and contention rise.
+ * `hard`: the setup cannot exceed the limit. `adjustable`: a setting or a quota raises the limit.
+ * `guideline`: latency and contention rise above the limit.
  */
 type Kind = 'hard' | 'adjustable' | 'guideline';
 
@@ -22,9 +22,9 @@ export type Limit = {
 };
 
 const nearShare = 0.8;
-/** Writes a second that Firestore takes to an index whose values grow, as instants do. */
+/** Firestore's limit of writes per second to an index on increasing values, such as timestamps. */
 const growingIndexWrites = 500;
-/** How many of what takes `each` leave room. */
+/** The number of units of capacity `each` that carry the load `used` with headroom. */
 const enough = (used: number, each: number): number => Math.ceil(used / each / nearShare);
 
 function limitOf(limit: string, kind: Kind, used: number, most: number, remedy: string): Limit {
@@ -38,7 +38,9 @@ function limitOf(limit: string, kind: Kind, used: number, most: number, remedy: 
   };
 }
 
-/** The limits that a way uses anything of; docs/internals/cost-model.md says where each is from. */
+/**
+ * The limits that apply to a setup. docs/internals/cost-model.md gives the source of each limit.
+ */
 export function limitsOf(way: Way, load: Load, usage: Usage): Limit[] {
   const megabytes = (total(usage.counts, 'deliveries') * load.perSecond * usage.messageBytes) / 1e6;
   const pushes = (Math.max(0, ...usage.pushes) * load.handlingMs) / 1_000;
@@ -77,7 +79,7 @@ const writesOf = (collection: string, { perSecond }: Load, { counts }: Usage): n
   (counts[`writes ptk-${collection}`] ?? 0) * perSecond;
 
 function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
-  // A delete changes the index too.
+  // Deletes count as writes, because a delete changes the index too.
   const writes = (collection: string) =>
     writesOf(collection, load, usage) +
     (usage.counts[`deletes ptk-${collection}`] ?? 0) * load.perSecond;
@@ -90,8 +92,8 @@ function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
       `spread the messages over ${enough(used, most)} ${over}`,
     );
   const prefixes = 'values of COLLECTION_PREFIX';
-  // The bill counts early messages of `connect` as waiting in the process. They are parked all the
-  // same once a gap lasts 5 s.
+  // The bill assumes that early messages of `connect` wait in the process. They are still parked
+  // once a gap lasts 5 s, so this limit counts them as parked.
   const parked = Math.max(writes('parked'), 2 * load.early * load.perSecond);
   return [
     row(

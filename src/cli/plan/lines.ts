@@ -21,7 +21,7 @@ function time(ms: number): string {
   return `${amount(ms / size)} ${unit}`;
 }
 
-/** @param sides for each column `l` or `r`, where it is flush */
+/** @param sides the alignment of each column: `l` for left, `r` for right */
 function columns(sides: string, rows: readonly (readonly string[])[]): string[] {
   const widths = [...sides].map((_, column) =>
     Math.max(...rows.map((row) => row[column]?.length ?? 0)),
@@ -31,7 +31,7 @@ function columns(sides: string, rows: readonly (readonly string[])[]): string[] 
   return rows.map((row) => `  ${row.map(padded).join('  ')}`.trimEnd());
 }
 
-/** A plan for people. @param pricesFile where the user gave one */
+/** Formats a plan as text. @param pricesFile the value of `--prices`, if given */
 export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
   const { way, load, prices } = plan;
   const messages = (load.perSecond * monthMs) / 1_000;
@@ -96,5 +96,5 @@ export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {
   ];
 }
 
-/** Without the `via`, which all ways of a plan share. */
+/** Strips the `via` prefix from a setup's name, because all setups of a plan share that prefix. */
 const short = (name: string): string => name.replace(/^\w+: /, '');

@@ -35,7 +35,10 @@ export type Prices = Readonly<typeof listPrices>;
 const names = Object.keys(listPrices);
 const bare = (name: string) => name.toLowerCase().replace(/[\s_-]/g, '');
 
-/** The list prices, with those of a file in their place. @throws UsageError that names the entry */
+/**
+ * The list prices, overridden by the prices of a file.
+ * @throws UsageError that names the invalid entry
+ */
 export function pricesOf(saved: unknown): Prices {
   if (typeof saved !== 'object' || saved === null || Array.isArray(saved))
     throw new UsageError('it must be a JSON object, as --show-prices prints it');
@@ -59,7 +62,7 @@ export function pricesOf(saved: unknown): Prices {
 }
 
 function amountOf(name: string, value: unknown): number {
-  // `1,200` may be either of two numbers.
+  // Reject text such as `1,200`, which could mean 1200 or 1.2.
   const isText = typeof value === 'string' && !/^\D*[1-9]\d{0,2},\d{3}\D*$/.test(value);
   const amount = isText ? decimalOf(value.replace(/^\s*\$|\$\s*$/, '').trim()) : value;
   if (typeof amount === 'number' && amount >= 0 && Number.isFinite(amount)) return amount;

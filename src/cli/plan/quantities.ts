@@ -1,7 +1,7 @@
-/** Quantities as people type them. Each reader gives NaN for what it does not understand. */
+/** Parsers for quantities as people type them. Each parser returns NaN for invalid text. */
 
 export const dayMs = 86_400_000;
-/** Google reckons monthly prices by 730 hours. */
+/** Google's monthly prices assume 730 hours. */
 export const monthMs = 730 * 3_600_000;
 
 type Units = readonly (readonly [spellings: RegExp, size: number])[];
@@ -9,7 +9,7 @@ type Units = readonly (readonly [spellings: RegExp, size: number])[];
 const times: Units = [
   [/^(ms|msecs?|milliseconds?)$/i, 1],
   [/^(s|secs?|seconds?)$/i, 1_000],
-  // A capital M may be a month.
+  // Lower case only, because a capital M may mean a month.
   [/^m$/, 60_000],
   [/^(mins?|minutes?)$/i, 60_000],
   [/^(h|hrs?|hours?)$/i, 3_600_000],
@@ -35,7 +35,7 @@ const sizes: Units = [
 const sizeOf = (unit: string, units: Units): number =>
   units.find(([spellings]) => spellings.test(unit))?.[1] ?? Number.NaN;
 
-/** With a decimal point or comma. */
+/** Parses a number with a decimal point or a decimal comma. */
 export const decimalOf = (text: string): number =>
   /^(\d+|\d*[.,]\d+)(e[+-]?\d+)?$/i.test(text) ? Number(text.replace(',', '.')) : Number.NaN;
 
@@ -57,11 +57,11 @@ function withUnit(text: string, units: Units): number {
 export const countOf = (text: string): number => withUnit(text, multiples);
 export const bytesOf = (text: string): number => Math.ceil(withUnit(text, sizes));
 
-/** `90s`, `2 days`, `1h30m`. A number needs its unit. */
+/** Parses a duration such as `90s`, `2 days` or `1h30m`. The unit is required. */
 export const millisecondsOf = (text: string): number =>
   text.split(/(?<=[a-z])\s*(?=\d)/i).reduce((sum, part) => sum + withUnit(part, times), 0);
 
-/** `50`, `50 msg/s`, `50rps`, `2M/day`, `600 per minute`, `100/5min`. */
+/** Parses a rate such as `50`, `50 msg/s`, `50rps`, `2M/day`, `600 per minute` or `100/5min`. */
 export function perSecondOf(text: string): number {
   const [amount = '', time = 's', ...more] = text
     .trim()
@@ -74,7 +74,9 @@ export function perSecondOf(text: string): number {
   );
 }
 
-/** `5%` or `0.05`. A bare 1 may be either. */
+/**
+ * Parses a share such as `5%` or `0.05`. A bare `1` is rejected, because it may mean 1% or 100%.
+ */
 export function shareOf(text: string): number {
   if (text.includes('%')) return withUnit(text, [[/^%$/, 1]]) / 100;
   const share = decimalOf(text.trim());

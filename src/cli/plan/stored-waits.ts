@@ -4,7 +4,7 @@ import type { Counts } from './ways.ts';
 // of workers. The constants are fitted to the counts of test/cli/unit/plan-fleet.release.test.ts.
 
 /**
- * One record that is stored, claimed and deleted.
+ * The operations for one record that is stored, claimed and deleted.
  * @param perSecond the rate of such records
  */
 export function storedWaitCounts(collection: string, perSecond: number): Counts {
@@ -18,7 +18,9 @@ export function storedWaitCounts(collection: string, perSecond: number): Counts 
   };
 }
 
-/** The reads for one record in the workers that stand by. They check at intervals, until idle. */
+/**
+ * The reads per record that standby workers add. They check at intervals until they become idle.
+ */
 export function standbyReads(workers: number, perSecond: number): number {
   const others = workers - 1;
   if (others === 0) return 0;
@@ -28,5 +30,5 @@ export function standbyReads(workers: number, perSecond: number): number {
   return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
-/** The standby for the markers of delayed messages, as a share of `standbyReads`. */
+/** The standby reads for the markers of delayed messages, as a share of `standbyReads`. */
 export const markerStandbyShare = 0.7;

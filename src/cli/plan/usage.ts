@@ -37,29 +37,32 @@ export type Load = Readonly<
   >
 >;
 
-/** What a way asks of the services under a load. */
+/** A setup's use of the cloud services under a load. */
 export type Usage = {
-  /** Of the average message. */
+  /** The operations of an average message. */
   readonly counts: Counts;
-  /** What Pub/Sub bills for a publish or a delivery, and what a task holds. */
+  /** The bytes that Pub/Sub bills per publish or delivery. The next field is the size of a task. */
   readonly messageBytes: number;
   readonly taskBytes: number;
-  /** Once as much expires as is added. */
+  /** The stored data in the steady state, when data expires as fast as it is added. */
   readonly storedGib: number;
   readonly cacheGib: number;
   /** Pushes a second, for each function. */
   readonly pushes: readonly number[];
 };
 
-/** About what the toolkit's attributes, the id and the publish time add to a message. */
+/**
+ * The approximate bytes that the toolkit's attributes, the id and the publish time add to a
+ * message.
+ */
 export const envelopeBytes = 200;
-/** Pub/Sub bills a request as so many bytes at least. */
+/** The minimum size that Pub/Sub bills for a request. */
 const leastBilledBytes = 1_000;
-/** Of the record that the release keeps of a message without an entry in the ledger. */
+/** How long the release service keeps the dedup record of a message that has no ledger entry. */
 const releaseKeepMs = 32 * dayMs;
-/** Terraform's alert is raised where the cache is so full. */
+/** The share of Redis memory in use at which Terraform's alert fires. */
 const cacheFill = 0.8;
-/** A publisher takes a stream for resting after so long. */
+/** A publisher treats a stream as idle after this time without a message. */
 const restSeconds = 10;
 const gib = 2 ** 30;
 
@@ -68,7 +71,7 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   const single = countsOf(table, prompt, 'single');
   const instead = (arrival: Arrival) =>
     way.order ? weighted([1, countsOf(table, prompt, arrival)], [-1, single]) : {};
-  // Of messages that come at random: those behind which their stream rests.
+  // The share of messages after which their stream becomes idle, assuming random arrivals.
   const loneShare =
     (1 - load.early - load.together) * Math.exp((-load.perSecond / load.streams) * restSeconds);
   const handling = weighted(
@@ -78,7 +81,7 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     [load.early, instead('early')],
     [load.together, instead('together')],
     [load.retries, addedByRetry(table, prompt, load)],
-    // Another worker may have moved the cursor.
+    // With several workers the cursor is read again, because another worker may have moved it.
     [way.order && load.workers > 1 ? 1 - load.together : 0, { 'reads ptk-cursors': 1 }],
   );
 
@@ -90,7 +93,8 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   const delaying = delay
     ? forFleet(addedByDelay(table, { ...way, delay }, load, chunks), load)
     : {};
-  // Both may save the same operation.
+  // Drop counts that are not positive, because handling and delaying may both subtract the same
+  // operation.
   const counts = Object.fromEntries(
     Object.entries(weighted([1, handling], [1, delaying])).filter(([, count]) => count > 1e-9),
   );
@@ -116,7 +120,10 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   };
 }
 
-/** A stored wait, and the store's operations of one more attempt, which first finds its key in use. */
+/**
+ * The operations that a retry adds: a stored wait, and one more attempt, which first finds its key
+ * in use.
+ */
 function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Counts {
   const perSecond = load.perSecond * load.retries;
   const attempt = Object.entries(
@@ -130,8 +137,8 @@ function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Count
 }
 
 /**
- * Delays were counted with one worker and a queue. Without a queue, each task is a stored wait, in
- * an index range that no subscription shares.
+ * Adjusts the counts of delays, which were measured with one worker and a queue, to the given load.
+ * Without a queue, each task is a stored wait, in an index range that no subscription shares.
  */
 function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Counts {
   const standby = standbyReads(workers, perSecond);
@@ -147,8 +154,8 @@ function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Count
 }
 
 /**
- * The delay function is a stage in front of any consumer, and was counted with a bare one;
- * `connect` was counted whole.
+ * The operations that a delay adds to a message. The delay function is a separate stage, and was
+ * measured with a consumer that does not use the toolkit. `connect` was measured end to end.
  */
 function addedByDelay(
   table: readonly CountedWay[],

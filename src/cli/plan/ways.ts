@@ -1,14 +1,14 @@
 import type { delays, orders, stores } from '../command-line/definitions.ts';
 
-/** A way of use. `library`: layers that are put together by hand. `functions`: the deployables. */
+/** A setup of the toolkit. `library`: layers composed by hand. `functions`: the deployables. */
 export type Way = {
   readonly via: 'connect' | 'library' | 'functions';
-  /** Where dedup keeps its records; absent for a subscriber without the toolkit. */
+  /** Where dedup keeps its records; absent for a subscriber that does not use the toolkit. */
   readonly store?: (typeof stores)[number];
   readonly order?: (typeof orders)[number];
   readonly delay?: (typeof delays)[number];
   readonly commitEvery?: number;
-  /** Of `library` and `functions`: early messages wait in the process as they do in `connect`. */
+  /** For `library` and `functions`: early messages wait in the process, as they do in `connect`. */
   readonly waits?: true;
 };
 
@@ -23,7 +23,7 @@ export function nameOf({ via, store, order, delay, commitEvery, waits }: Way): s
   return `${via}: ${parts.filter(Boolean).join(', ')}`;
 }
 
-/** What is counted of a message, with the heading of its column. */
+/** The measures that are counted per message, with their column headings. */
 export const headings = {
   reads: 'reads',
   writes: 'writes',
@@ -42,17 +42,17 @@ export const headings = {
 export type Measure = keyof typeof headings;
 export const measures = Object.keys(headings) as Measure[];
 
-/** Counts for one message, under `MEASURE` or `MEASURE COLLECTION`. What is absent is 0. */
+/** Counts per message, keyed by `MEASURE` or `MEASURE COLLECTION`. A missing key means 0. */
 export type Counts = Readonly<Record<string, number>>;
 
-/** The sum over all collections. */
+/** The sum of one measure over all collections. */
 export const total = (counts: Counts, measure: Measure): number =>
   Object.entries(counts).reduce(
     (sum, [name, count]) => (name.split(' ')[0] === measure ? sum + count : sum),
     0,
   );
 
-/** The sum of counts, each times its factor. */
+/** Adds up several `Counts`, each multiplied by its factor. */
 export function weighted(...terms: readonly (readonly [factor: number, counts: Counts])[]): Counts {
   const sum: Record<string, number> = {};
   for (const [factor, counts] of terms)
@@ -62,8 +62,8 @@ export function weighted(...terms: readonly (readonly [factor: number, counts: C
 }
 
 /**
- * How a message comes; docs/internals/cost-model.md describes each. `redelivered` and `republished`
- * hold what the copy adds.
+ * How a message arrives; docs/internals/cost-model.md describes each case. The counts of
+ * `redelivered` and `republished` are only the extra operations of the duplicate.
  */
 export type Arrival =
   | 'single'

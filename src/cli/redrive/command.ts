@@ -47,7 +47,8 @@ export async function runRedrive(
     const topics = operatorOf(runtime).deadLetterTopics;
     const name = command.subscription ?? (await topics.defaultSubscription());
     const setup = await topics.checkReadable(name, invocation.flags.force);
-    // A stored letter does not say which subscriptions of its topic got it.
+    // Stored dead letters are left out for a filtered subscription, because they do not record
+    // which subscriptions of their topic received them.
     const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
     if (setup?.isFiltered && (await topics.hasStore()))
       runtime.log.warn(
@@ -135,7 +136,9 @@ export async function runRedrive(
   });
 }
 
-/** A list needs only Pub/Sub, so it goes on without the database. */
+/**
+ * Adds the stored dead letters to a listing. If the database fails, the listing uses only Pub/Sub.
+ */
 async function withStore(
   runtime: OpenRuntime,
   deadLetters: DeadLetterSubscription,

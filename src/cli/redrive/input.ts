@@ -7,9 +7,9 @@ import type { Invocation } from '../command-line/invocation.ts';
 import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 
 export type RedriveCommand = {
-  /** Undefined: that of the project's dead-letter topic. */
+  /** If `undefined`, the subscription of the project's dead-letter topic is used. */
   readonly subscription: string | undefined;
-  /** Undefined: the letters are only shown. */
+  /** How to resolve the dead letters. If `undefined`, they are only listed. */
   readonly as: Redrive | undefined;
   readonly messageIds: ReadonlySet<string>;
   readonly choice: Choice;
@@ -17,17 +17,17 @@ export type RedriveCommand = {
   readonly limit: number;
   readonly dryRun: boolean;
   readonly json: boolean;
-  /** Settings that the command line gives in place of the environment. */
+  /** Settings from flags, which override the environment. */
   readonly settings: Readonly<Record<string, string>>;
 };
 
-/** By which a letter is chosen; an empty list means any. */
+/** The filters that select dead letters. An empty list matches every dead letter. */
 export type Choice = {
   readonly reasons: readonly Reason[];
   /** Subscriptions, by short or full name. */
   readonly sources: readonly string[];
   readonly keys: readonly string[];
-  /** Since the message was first published. */
+  /** The minimum time since the message was first published. */
   readonly leastAgeMs: number;
 };
 

@@ -16,7 +16,7 @@ export const header = row(
   'outcome',
 );
 
-/** One letter that was decided as a line; of its content the fingerprint alone. */
+/** The table row for a dead letter and its outcome. Shows a fingerprint instead of the content. */
 export function rowOf(
   { deadLetter, evidence, key, source, firstPublishedMs }: DeadLetterInfo,
   fate: string,
@@ -41,7 +41,7 @@ export const listHeader = row(
   'detail',
 );
 
-/** One letter as it lies there. */
+/** The table row for a dead letter in `redrive --list`. */
 export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
   const { deadLetter, reason, source, firstPublishedMs, attempts, key, evidence, detail } = info;
   const age = firstPublishedMs === undefined ? '' : ageText(nowMs - firstPublishedMs);
@@ -53,7 +53,7 @@ export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
   );
 }
 
-/** The same as a line of JSON. */
+/** A dead letter, and its outcome if there is one, as a line of JSON. */
 export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): string {
   const {
     deadLetter,
@@ -101,7 +101,7 @@ export function ageText(ms: number): string {
   return `${Math.max(Math.floor(ms / unitMs), 0)}${unit}`;
 }
 
-/** One character for one, so that a cell keeps its width. */
+/** Replaces each unprintable character with one placeholder, so that a cell keeps its width. */
 function masked(text: string): string {
   return text.replace(unprintable, (char) => (char === ' ' ? char : '\uFFFD'));
 }
