@@ -23,7 +23,7 @@ export async function connect(options: ConnectOptions = {}): Promise<Toolkit> {
   const suite = await findTestSuite(
     !emulator && !pubsub?.isEmulator && !process.env.PUBSUB_EMULATOR_HOST,
   );
-  // Google's clients are loaded here and not with the package.
+  // Google's clients are loaded here, so that importing the package does not load them.
   const { openToolkit } = await import('./open.ts');
   if (suite) return suite.connect(options, openToolkit);
   const { unmanaged } = testRegistry();

@@ -80,7 +80,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
         yield dated(delayed);
     },
     async schedule(topic, message, when) {
-      // Copied before the first await, as in publish.
+      // Copied before the first await, because the caller may change the message afterwards.
       const copy = draftOf(message);
       const { id, stream, delayMs, deliverAt } = message;
       if (stream !== undefined)

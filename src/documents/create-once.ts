@@ -9,8 +9,8 @@ import type { System } from '../shared/core/ports.ts';
 import { jittered, pause, system as realSystem, withTimeout } from '../shared/core/time.ts';
 
 /**
- * The part of a `DocumentReference` that `createOnce` uses: of this package's Firestore client, of
- * `firebase-admin`'s, or of another copy.
+ * The part of a `DocumentReference` that `createOnce` uses. The reference may come from this
+ * package's Firestore client, from `firebase-admin`, or from another copy of the client.
  */
 export type CreatableDocument = {
   readonly path: string;

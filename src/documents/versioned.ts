@@ -44,7 +44,7 @@ type ProcessedEvent = {
 
 /** The events that were applied to a document, stored in its `processedEvents` field (**wire**). */
 export type ProcessedEvents = {
-  /** In the order in which they were applied. */
+  /** The events, in the order in which they were applied. */
   readonly events: readonly ProcessedEvent[];
   /** The latest timestamp of any event dropped from the list, or 0 if none was dropped. */
   readonly watermarkMs: number;
@@ -339,5 +339,5 @@ function checkedId(id: string): string {
   return checkedText(id, 'the document id made by documentOf');
 }
 
-/** ISO 8601; a number that no date can hold stays as it is. */
+/** Formats a timestamp as ISO 8601. A number outside the range of `Date` is printed as a number. */
 const isoOf = (atMs = 0): string => new Date(atMs).toJSON() ?? String(atMs);

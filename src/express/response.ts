@@ -42,13 +42,14 @@ export function holdResponse(response: ServerResponse): HeldResponse {
   let isBegun = false;
   let isGone = false;
   const { promise: answered, resolve: answer, reject: fail } = Promise.withResolvers<Answer>();
-  // It may reject before it is awaited.
+  // Prevents an unhandled rejection, because `answered` may reject before it is awaited.
   answered.catch(() => {});
 
   const begin = () => {
     if (isBegun) return;
     isBegun = true;
-    // As Node does before the first byte: middleware hooks in here to set its last headers.
+    // Call `writeHead` before the first byte, as Node does: middleware hooks it to set final
+    // headers.
     response.writeHead(response.statusCode);
   };
   const take = (chunk: unknown, encoding: unknown): Buffer => {
@@ -156,7 +157,10 @@ const encodingOf = (encoding: unknown): BufferEncoding =>
 
 type HeaderPair = readonly [string, number | string | readonly string[]];
 
-/** `writeHead` takes an object, or names and values in turn. */
+/**
+ * Normalises the headers of `writeHead`: an object, a list of pairs, or alternating names and
+ * values.
+ */
 function headerPairs(headers: unknown): HeaderPair[] {
   if (typeof headers !== 'object' || headers === null) return [];
   if (!Array.isArray(headers)) return Object.entries(headers);

@@ -63,8 +63,8 @@ export function memoryLatenessStore(): LatenessStore {
 export function memoryPayloadStore(): PayloadStore {
   const payloads = new Map<string, Uint8Array>();
   /**
-   * The last chunk has the longest document id: an id that is too long for Firestore is refused
-   * here, too.
+   * The key of a payload. Throws for an id that is too long for Firestore, by building the last
+   * chunk's document id, which is the longest.
    */
   const keyOf = (ref: PayloadRef) => {
     chunkId(ref, chunksOf(ref) - 1);

@@ -6,8 +6,8 @@ import type { FifoStore, Parked, StreamPosition } from '../shared/fifo/store.ts'
 type Entry<R> = { record: R; version: string; writtenAtMs: number };
 
 /**
- * The keys of a store in memory, by its `get`, which a test's store made of it
- * (`{ ...store, put }`) still has.
+ * The entries of each in-memory store, keyed by the store's `get` function. A test's wrapper such
+ * as `{ ...store, put }` has the same `get`, and so finds the same entries.
  */
 const keysOf = new WeakMap<object, ReadonlyMap<string, unknown>>();
 
@@ -37,7 +37,7 @@ export function memoryRecordStore<R extends Revised>(clock: Pick<Clock, 'nowMs'>
 
 const versions = new WeakMap<Parked, Version>();
 let versionsGiven = 0;
-/** Each write of a parked message makes a new object of it. */
+/** A parked message's version, by object identity: each write stores a new object. */
 const versionOf = (parked: Parked): Version => {
   const version = versions.get(parked) ?? String(++versionsGiven);
   versions.set(parked, version);
@@ -62,7 +62,7 @@ export function memoryFifoStore(
     put: cursors.put,
     async park(parked) {
       const there = park.get(keyOf(parked));
-      // A new object, and so another version: this copy needs it too.
+      // Store a new object, so that the version changes even if the message was already parked.
       park.set(keyOf(parked), { ...(there ?? parked) });
       return there?.message;
     },

@@ -20,7 +20,7 @@ export type TestHooks = {
   readonly afterAll: (run: () => Promise<void>) => unknown;
 };
 
-/** How long, in real ms, a client that was closed may take until the emulator has seen it. */
+/** How long, in real milliseconds, the emulator may take to notice that a client has closed. */
 const closingMs = 1_000;
 const lookAgainMs = 10;
 
@@ -43,7 +43,7 @@ const emulatorShape: Shape<EmulatorOptions & { connect: unknown; resetTime: unkn
   resetTime: is.boolean,
 };
 
-/** Which project a test has whose environment names none. */
+/** The project of a test if GOOGLE_CLOUD_PROJECT is not set. */
 const anyProject = 'local';
 
 export type EmulatorInUse<
@@ -119,7 +119,7 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
   };
   const start = async () => {
     suite.state = 'started';
-    // Loaded here, so that `ptk` is there at once.
+    // `connect` is loaded in advance, so that `ptk` is available synchronously.
     const [started, connectNow, { createApplications }] = await Promise.all([
       startEmulator(options),
       import('../connect/open.ts').then(({ loadConnect }) =>
@@ -197,11 +197,16 @@ export function useEmulator<T extends Time = Time, Transaction = FirestoreTransa
   return emulator;
 }
 
-/** A message that `connect` has delayed: a test may leave it, as it may leave a document. */
+/**
+ * Whether a task holds a message that `connect` has delayed. A test may leave such tasks behind,
+ * just as it may leave documents.
+ */
 const isOfConnect = (task: string, queues: ReadonlySet<string>): boolean =>
   task.includes('/queues/ptk/tasks/') || queues.has(task.replace(/\/tasks\/[^/]+$/, ''));
 
-/** What still holds on to the emulator once clients that were closed have had time to say so. */
+/**
+ * Lists what a test has left open on the emulator, after giving closed clients time to disconnect.
+ */
 async function leftBehind(emulator: Emulator, queues: ReadonlySet<string>): Promise<string[]> {
   const untilMs = performance.now() + closingMs;
   for (;;) {

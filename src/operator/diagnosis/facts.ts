@@ -80,7 +80,7 @@ type MessageRecords = PauseFacts & {
   readonly run?: Stored<DedupRecord> | undefined;
   readonly cursor?: Stored<Cursor> | undefined;
   readonly letter?: LetterFacts | undefined;
-  /** By the store's clock. */
+  /** The current time by the store's clock. */
   readonly nowMs: number;
 };
 

@@ -15,7 +15,7 @@ export type HistoryEvent = {
   readonly atMs: number | undefined;
 };
 
-/** What is stored about one message, as far as it concerns one consumer. */
+/** The stored records of one message that concern one consumer. */
 export type MessageRecords = {
   readonly place: SequenceRef | undefined;
   readonly entry: (Pick<EntryRow, 'state' | 'dueAtMs'> & Written) | undefined;

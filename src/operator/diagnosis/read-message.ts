@@ -28,7 +28,7 @@ export const resultName = (recordKey: string): string => `ptk-dedup/${recordKey}
 
 /** The history of one message at one consumer. */
 export type MessageHistory = {
-  /** `undefined`: no consumer knows it. */
+  /** `undefined` if no consumer knows the message. */
   readonly consumer: string | undefined;
   /** Its sequence number; `undefined` for a message without a stream. */
   readonly place: SequenceRef | undefined;
@@ -36,13 +36,13 @@ export type MessageHistory = {
   readonly orderedAs?: string;
   readonly topic: string | undefined;
   readonly messageId: string | undefined;
-  /** The id under which it is delayed, for `cancel` and `reschedule`. */
+  /** The message's delay id, for `cancel` and `reschedule`. */
   readonly delayId: string | undefined;
   readonly diagnosis: Diagnosis;
   /** The consumer's subscription, and the replay of it that covers the message, if they are known. */
   readonly subscription?: string | undefined;
   readonly replay?: ReplayOfMessage | undefined;
-  /** In order of time. */
+  /** The message's history, oldest event first. */
   readonly steps: readonly HistoryEvent[];
   /** References for `readBody`: the message, if it is stored, and the handler's result. */
   readonly body: string | undefined;

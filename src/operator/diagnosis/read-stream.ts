@@ -34,7 +34,9 @@ export type ConsumerPosition = Pick<
   'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'
 > & {
   readonly writtenAtMs: number;
-  /** What a button sends back, so that it changes only what its page showed. */
+  /**
+   * The cursor's version. A console button posts it back, so that an outdated page changes nothing.
+   */
   readonly version: Version;
 };
 

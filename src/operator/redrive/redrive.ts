@@ -196,8 +196,8 @@ export function acceptNew(parts: AcceptParts): Decide {
     const fingerprint = info.evidence?.fingerprint;
     const identity = info.documentId ?? `${info.source} ${info.key || info.originId}`;
     const before = accepted.get(identity);
-    // Only one content can win under a key, and the arrival order of the dead letters must not
-    // choose which.
+    // Only one payload can be accepted per key, and the arrival order of the dead letters must not
+    // decide which.
     if (before && before.fingerprint !== fingerprint)
       return left('another dead letter with this key was accepted just now');
     if (before && before.pull < pull)

@@ -10,7 +10,7 @@ import { type StreamState, streamState } from '../../shared/fifo/decide-state.ts
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { isCounterRowOf } from '../diagnosis/decide.ts';
 
-/** Where a consumer stands in a stream of a list. */
+/** A consumer's position in one of the listed streams. */
 export type Progress = {
   readonly consumer: string;
   readonly last: number;

@@ -36,7 +36,7 @@ const programNames: Partial<Record<Program, string>> = {
 
 type Setting = {
   readonly about: string;
-  /** Programs that do not start without it. */
+  /** The programs that do not start without this setting. */
   readonly requiredBy?: readonly Program[];
   readonly default?: string;
   /** The allowed values, case-insensitive. */

@@ -32,7 +32,7 @@ export type TaskCallsParts = {
  */
 const alertAfterAttempts = 10;
 
-/** Larger than any task. */
+/** The size limit of a request body, which is larger than any task. */
 const maxBodyBytes = 2_000_000;
 
 const platformFix = "set RELEASE_TOKEN=platform, or pass release: { token: 'platform' } to connect";

@@ -22,7 +22,7 @@ const againMs = 250;
 export const nothingListensAt = (address: string | undefined): string =>
   `nothing listens at ${address}`;
 
-/** Uses the ports that the environment variables name. */
+/** The command that starts an emulator on the ports that the environment variables name. */
 export function startEmulatorCommand(emulators: EmulatorAddresses): string {
   const flags = Object.entries(emulators).flatMap(([service, address]) =>
     address ? `--${service}-port ${address.slice(address.lastIndexOf(':') + 1)}` : [],

@@ -39,8 +39,8 @@ export const isLean = (): boolean =>
   bundles !== undefined && !(Symbol.for('opentelemetry.js.api.1') in globalThis);
 
 /**
- * Whether most of the installed client is in memory already, as where a module sink has imported
- * it.
+ * Whether most of the installed client is already loaded, for example because a module sink
+ * imported it.
  */
 function isLoaded(name: ClientName, { cache }: NodeJS.Require): boolean {
   const folder = join('node_modules', name === 'redis' ? 'redis' : 'google-gax', sep);

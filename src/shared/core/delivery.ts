@@ -479,7 +479,7 @@ export type LayerParts = {
   readonly meter?: Meter;
 };
 
-/** The log of a consumer's layers, and their counters, which carry the consumer's name. */
+/** The log and the counters of a consumer's layers. The counters are labelled with its name. */
 export type Telemetry = {
   readonly log: Log;
   count(name: MetricName, attributes?: Readonly<Record<string, string>>): void;

@@ -20,7 +20,7 @@ const latestMs = 253_402_300_799_999;
  * many languages use for "no date".
  */
 const earliestMs = 0;
-/** March 1973: a smaller number is most likely an instant in seconds. */
+/** March 1973 in milliseconds. A smaller timestamp is most likely in seconds. */
 const fewestMs = 100_000_000_000;
 
 /**
@@ -186,7 +186,7 @@ function instantMs(what: string, text: string): number {
   const [, sign = '', hours = '0', minutes = '0'] = /([+-])(\d{2}):?(\d{2})?/.exec(zone) ?? [];
   const utcMinuteMs =
     minuteMs - Number(`${sign}1`) * (Number(hours) * 60 + Number(minutes)) * 60_000;
-  // A leap second ends a day of UTC, and counts as the second after it.
+  // A leap second is valid only at the end of a UTC day, and counts as the following second.
   if (seconds === '60' && (utcMinuteMs + 60_000) % 86_400_000 !== 0)
     throw malformed(`${what} is ${shown(text)}, which is not a valid leap second`);
   return checked(Math.max(utcMinuteMs + millisecondsOf(seconds, fraction), earliestMs), text);
@@ -216,7 +216,7 @@ function signedDurationMs(text: string): number | undefined {
   return durationMs(text.replaceAll('-', '')) === undefined ? undefined : 0;
 }
 
-/** Rounded up, so that nothing is early. */
+/** Converts seconds and their fraction to milliseconds, rounded up so that nothing is due early. */
 const millisecondsOf = (seconds: string, fraction: string): number =>
   Number(seconds) * 1_000 +
   Number(fraction.slice(0, 3).padEnd(3, '0')) +

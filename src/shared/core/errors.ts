@@ -419,7 +419,7 @@ export function failureOf(
   };
 }
 
-/** Without the head of the stack, which repeats the message. */
+/** The frames of an error's stack, without the first lines, which repeat the message. */
 const sourceLocationsOf = ({ stack = '' }: Error): string[] =>
   stack.split('\n').filter((line) => /^\s+at /.test(line));
 

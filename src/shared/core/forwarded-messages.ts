@@ -58,7 +58,9 @@ export function forwardedAttributes(attributes: Message['attributes']): Record<s
   return onward;
 }
 
-/** The message for its next hop: key and origin are stamped once and then stay. */
+/**
+ * Prepares a message for its next hop. Its key and origin are set on the first hop and then kept.
+ */
 export function forwarded(
   message: Message,
   key: string,

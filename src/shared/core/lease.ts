@@ -27,8 +27,8 @@ export type ClaimedRecord<R> = {
 };
 
 /**
- * `recordLost`: written, but the store had lost the claim, so another run may have had the key
- * meanwhile.
+ * `recordLost`: the result was written, but the store had lost the claim, so another run may have
+ * held the key in the meantime.
  */
 export type LeaseEnd = 'applied' | 'recordLost' | 'lost';
 
@@ -84,7 +84,7 @@ export class Lease<R extends Leased> {
   readonly #log: Log;
   readonly #key: string;
   readonly #keepMs: number | 'forever';
-  /** The revision of the claim: grows with every run of the key. */
+  /** The fencing token: the revision of the claim, which grows with every run of the key. */
   readonly fence: number;
   #record: R;
   /**
@@ -188,7 +188,7 @@ export class Lease<R extends Leased> {
     return false;
   }
 
-  /** Writes now; false when another run has taken over. */
+  /** Renews the lease now. Resolves to false if another run has taken over. */
   async renew(system = this.#parts.system): Promise<boolean> {
     while (this.#renewing !== undefined) await this.#writeInFlight();
     if (this.#state !== 'held') return this.#state === 'ended';

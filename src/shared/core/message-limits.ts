@@ -133,7 +133,7 @@ export function refuseUnpublishable({
 }
 
 function refuseLonger(text: string, mostBytes: number, what: () => string): void {
-  // In UTF-8 a UTF-16 unit takes three bytes at most.
+  // A UTF-16 code unit takes at most three bytes in UTF-8, so short text needs no measuring.
   if (text.length * 3 <= mostBytes) return;
   const bytes = Buffer.byteLength(text);
   if (bytes > mostBytes) throw tooMuch(`${what()} takes ${bytes} bytes`, mostBytes);

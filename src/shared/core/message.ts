@@ -96,7 +96,7 @@ export function dedupKeyOf(message: Message, keyOf?: KeyOf): string {
   if (stamped !== undefined) return checkedKey(stamped, attribute.key);
   const source = attributes['ce-source'];
   const id = attributes['ce-id'];
-  // A source is a URI reference and so holds no space: the pair cannot be mistaken for another one.
+  // A source is a URI reference and contains no space, so the joined pair is unambiguous.
   if (source !== undefined && id !== undefined)
     return checkedKey(`${source} ${id}`, 'ce-source with ce-id');
   return `${message.subscription}/${checkedKey(message.messageId, 'messageId')}`;
@@ -382,7 +382,7 @@ export function fingerprintOf({ data, attributes }: Pick<Message, 'data' | 'attr
   return digest('sha256', `${own.length === 0 ? '[]' : JSON.stringify(own)}${body}`);
 }
 
-/** A character for each byte. */
+/** Decodes bytes as Latin-1, which gives one character per byte. */
 const latin1 = (data: Uint8Array): string =>
   (Buffer.isBuffer(data) ? data : asBuffer(data)).toString('latin1');
 
@@ -399,7 +399,7 @@ export function instantMsOf(value: unknown): number | undefined {
 export const originIdOf = ({ messageId, attributes }: Message): string =>
   attributes[attribute.originId] ?? messageId;
 
-/** From the trace context that the publisher's tracing put into the message; for logs. */
+/** The trace id for logs, from the trace context that the publisher put into the message. */
 export function traceIdOf({ attributes }: Pick<Message, 'attributes'>): string | undefined {
   return traceIdIn(attributes.googclient_traceparent) ?? traceIdIn(attributes.traceparent);
 }
@@ -450,8 +450,8 @@ export const consumerIn = (id: string): string | undefined =>
   id.includes('~') ? decodeName(id.slice(0, id.indexOf('~'))) : undefined;
 
 /**
- * A document id of encoded parts.
- * @throws MALFORMED_MESSAGE when it is too long
+ * Joins encoded parts into a document id.
+ * @throws MALFORMED_MESSAGE if the id is too long
  */
 export function documentId(...parts: readonly string[]): string {
   const id = parts.join('~');
@@ -463,7 +463,7 @@ export function documentId(...parts: readonly string[]): string {
 }
 
 export const shards = 16;
-/** Queries of many processes can be spread over these (**wire**). */
+/** The shard of a name. Shards let many processes divide their queries (**wire**). */
 export const shardOf = (name: string): number =>
   Number.parseInt(hash(name).slice(0, 2), 16) % shards;
 

@@ -19,7 +19,7 @@ export type NumberOption = {
 
 export type Options<Table extends OptionTable> = { readonly [Name in keyof Table]: number };
 
-/** How long a feature waits for its store. */
+/** The option that limits how long a feature waits for its store. */
 export const storeTimeout = (env: string) => ({
   default: 10_000,
   min: 100,

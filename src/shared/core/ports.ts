@@ -33,7 +33,7 @@ export type System = {
   readonly clock: Clock;
   /** Returns a globally unique id. */
   randomId(): string;
-  /** From 0 up to but not including 1; for jitter. */
+  /** A random number from 0 up to but not including 1, for jitter. */
   random(): number;
 };
 

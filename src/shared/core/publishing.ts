@@ -42,7 +42,9 @@ export type WithBody<D extends Draft> =
   | D
   | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
 
-/** Pub/Sub allows 100 attributes; the toolkit needs room for its own on every hop. */
+/**
+ * The limit on a user's attributes. Pub/Sub allows 100, and the toolkit adds its own on every hop.
+ */
 export const ownAttributes = 85;
 
 /**

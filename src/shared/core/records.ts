@@ -11,7 +11,7 @@ export type StoreParts<R extends Revised> = {
 export type ReadingParts<R extends Revised> = Omit<StoreParts<R>, 'store'> & {
   readonly store: Pick<RecordStore<R>, 'get'>;
 };
-/** `sentAtMs`: monotonic, before the first try was sent. */
+/** `sentAtMs` is the monotonic time just before the first attempt was sent. */
 export type ConditionalWriteResult<R> = { readonly sentAtMs: number } & (
   | { readonly kind: 'applied'; readonly version: Version }
   | { readonly kind: 'outdated'; readonly current: Stored<R> | undefined }
@@ -115,7 +115,7 @@ function patient({
 }
 
 // Protection: a write is identified by its run, not only by its revision.
-/** Whether what is stored is this very write. */
+/** Whether the stored record is the result of exactly this write. */
 export const isWrite = ({ rev, runId, opId }: Revised, stored: Revised): boolean =>
   stored.rev === rev && stored.runId === runId && stored.opId === opId;
 
@@ -234,7 +234,7 @@ export function refuseUnreadable(record: Formatted, name: string): void {
   if (error) throw error;
 }
 
-/** A store whose calls are measured. */
+/** Wraps a store so that its calls are recorded in the metrics. */
 export function meteredStore<R extends Revised>(
   store: RecordStore<R>,
   meter: Meter | undefined,

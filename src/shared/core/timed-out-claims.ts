@@ -13,8 +13,8 @@ const longestPauseMs = 10_000;
 /** Failed checks are retried until the store has been unavailable for this long. */
 const longestOutageMs = 120_000;
 /**
- * Keys that are remembered after the search for their claims has ended, so that a redelivery still
- * knows them.
+ * The most keys to remember after the search for their claims has ended, so that a redelivery still
+ * recognises those claims.
  */
 const maxKeys = 10_000;
 

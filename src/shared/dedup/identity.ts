@@ -40,7 +40,8 @@ export const isNumberedOnce = ({ attributes }: Message, key: string): boolean =>
   attributes[attribute.originId] === undefined;
 
 /**
- * What a delivery claims. It is computed before the handler runs, which may change its message.
+ * The key and fingerprint that a delivery claims. They are computed before the handler runs,
+ * because the handler may change the message.
  * @throws KEY_MISSING, MALFORMED_MESSAGE
  */
 export function claimedBy(

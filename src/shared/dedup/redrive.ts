@@ -14,7 +14,7 @@ import {
 export type Redrive = 'accept-new' | 'keep-old';
 
 type RedriveDecision =
-  /** Write this; then publish the message if it is to run. */
+  /** Write the record, and then publish the message if `runs` is true. */
   | { readonly kind: 'write'; readonly write: DedupRecord; readonly runs: boolean }
   /** Publish the message; the record needs no change. */
   | { readonly kind: 'publish' }

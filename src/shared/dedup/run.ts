@@ -44,7 +44,7 @@ export type RetryFacts = {
   };
 };
 
-/** What one run claims, and under which document id, which ends in the key's digest. */
+/** A run's claim and the id of its dedup document. The id ends in the key's digest. */
 export type DedupClaim = {
   readonly documentId: string;
   readonly keyHash: string;
@@ -60,7 +60,10 @@ export type RecordCompletionInCursor = (record?: () => Promise<unknown>) => void
 export type KeyedWork = Pick<Claim, 'key' | keyof Content> &
   Partial<Pick<Claim, 'seqRef' | 'messageId' | 'originId'>>;
 
-/** A consumer's name is part of every document id and of a dead letter's attribute. */
+/**
+ * The size limit of a consumer's name, which is part of every document id and of a dead letter's
+ * attribute.
+ */
 const consumerBytes = 256;
 
 /** Every record keeps its run id. It need only differ between the runs of one key, so 42 bits do. */
@@ -141,7 +144,7 @@ export function consumerScope(consumer: string): string {
   throw new ToolkitError('INVALID_SETTINGS', `the consumer's name ${why}`);
 }
 
-/** One run, while it holds its key. */
+/** The lease that a run holds on its dedup key. */
 export type HeldKey = Lease<DedupRecord>;
 
 /** How a run's work ended, and what is left to write. */
@@ -263,7 +266,10 @@ export function createRunner<
       );
   };
 
-  /** A process that was frozen after its claim may have lost the key before it begins. */
+  /**
+   * Renews the claim if needed: a process that was frozen after its claim may have lost the key
+   * before the handler starts.
+   */
   const renewed = async (
     lease: Lease<DedupRecord>,
     { key, version }: ClaimedRecord<DedupRecord>,

@@ -44,7 +44,7 @@ export type Replay = (message: Message, first: FirstResult) => Promise<void>;
 
 type Pass = (tombstone: OutgoingMessage) => Promise<void>;
 
-/** One delivery with what it claims. */
+/** A delivery together with its dedup claim. */
 export type DedupDelivery = DedupClaim & {
   readonly message: Message;
   readonly context: DeliveryContext;
@@ -163,7 +163,7 @@ function repeatedDeadLetter({ key, attempts, failure: stored }: DedupRecord): Ve
   return deadLetterWith(letter, { key, attempts, failure });
 }
 
-/** What a duplicate needs to know of the run before it. */
+/** The fields of the first run's record that are needed to handle a duplicate. */
 type FirstRun = Pick<DedupRecord, 'messageId' | 'originId' | 'seqRef' | 'result' | 'firstSeenAtMs'>;
 
 /**
@@ -220,7 +220,10 @@ export async function tombstoneIfNotForwarded(
   if (tombstone) await pass(tombstone);
 }
 
-/** Why a message under a known key is a dead letter, for `pubsub-toolkit redrive`; no payload. */
+/**
+ * The facts that explain why a message with a known key became a dead letter, for `pubsub-toolkit
+ * redrive`. Holds no payload.
+ */
 export type Evidence = {
   readonly consumer: string;
   readonly keyHash: string;

@@ -37,8 +37,8 @@ export function allowedTarget(
 }
 
 /**
- * The topic that a message goes to.
- * @throws MALFORMED_MESSAGE naming what is allowed
+ * The topic to which a delayed message is published.
+ * @throws MALFORMED_MESSAGE if the target is not allowed; the message names the allowed targets
  */
 export function targetOf(message: Attributes, targets: Targets): string {
   const allowed = allowedTarget(message, targets);

@@ -248,8 +248,8 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       if (record.payload)
         await keepLonger(payloads, record.payload, keepMsUntil(dueAtMs, nowMs)).catch(
           async (error: unknown) => {
-            // A payload is removed once its message is published or replaced, and then this write
-            // is refused.
+            // A payload is removed once its message is published or replaced. The entry has then
+            // changed and the reschedule's write will be refused, so the error can be ignored.
             if ((await getEntry(resolved, id))?.version === current.version) throw error;
           },
         );

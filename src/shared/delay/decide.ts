@@ -43,7 +43,7 @@ export type PlanRules = {
   readonly defaultMs: number;
   /** A message that is due within this time of its publish time waits in the function. */
   readonly holdMs: number;
-  /** A message that gets an entry in the ledger has a task, however soon it is due. */
+  /** A message with a ledger entry always gets a task, however soon the message is due. */
   readonly isLedgered: boolean;
 };
 
@@ -90,7 +90,7 @@ export type ScheduleDecision = {
   readonly record: DelayRecord;
 };
 
-/** Earlier instructions that an entry remembers. */
+/** The number of earlier instructions that a ledger entry remembers. */
 export const maxSeen = 16;
 
 /**

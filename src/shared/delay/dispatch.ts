@@ -38,8 +38,10 @@ export type ReadTask = Omit<DispatchedTask, 'body'> & { readonly text: string } 
 export type Released =
   | { readonly kind: 'published'; readonly messageId: string }
   | { readonly kind: 'hop'; readonly hop: number }
-  /** Nothing to publish: cancelled, published before, or another generation. */
+  /**
+   * Nothing to publish: the message was cancelled, already published, or has another generation.
+   */
   | { readonly kind: 'ended' }
   | { readonly kind: 'deadLettered'; readonly reason: DeadLetterReason }
-  /** Another dispatch releases the message. */
+  /** Another dispatch is releasing the message. */
   | { readonly kind: 'busy' };

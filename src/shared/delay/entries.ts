@@ -119,7 +119,7 @@ export const putEntry = (
     entryRetentionMs(record),
   );
 
-/** What a message or a call asks for. */
+/** A request to schedule a delayed message, from a message's attributes or from an API call. */
 export type DelayRequest = Pick<
   RequestedEntry,
   'id' | 'dueAtMs' | 'beginsAtMs' | 'target' | 'key' | 'recurrence' | 'instr'
@@ -333,19 +333,19 @@ export async function rearm(
 }
 
 /**
- * At most four tasks of one long wait exist at a time: each lives 31 days, and one may have been
- * made up to 44 days late.
+ * The most tasks of one long delay that can exist at a time. Each task lives for 31 days, and a
+ * task may have been created up to 44 days late.
  */
 const maxLiveHops = 4;
 
 /**
- * Every name that a task of an entry's generation may have at an instant; one of them waits or runs
- * while it is armed.
- * @param nowMs by the service's clock
+ * Every name that a task of the entry's generation may have at `nowMs`. While the entry is armed,
+ * one of these tasks is waiting or running.
+ * @param nowMs the time by the service's clock
  */
 export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string; id: string }[] {
   const { armedAtMs, dueAtMs, queue } = record;
-  // The hop that waits now, and the next one, as the queue's clock may be ahead.
+  // Include the hop after the current hop, because the queue's clock may be ahead.
   const last = Math.min(hopsOf(armedAtMs, dueAtMs), hopsOf(armedAtMs, nowMs) + 1);
   const first = Math.max(1, last - maxLiveHops + 1);
   const names = Array.from({ length: last - first + 1 }, (_, index) => ({
@@ -358,8 +358,8 @@ export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string
 }
 
 /**
- * Deletes the task and the payload of the generation before, once the newer one has its task. It
- * may fail: an older task that still fires finds the newer generation in the ledger.
+ * Deletes the task and the payload of the previous generation, once the new generation has its
+ * task. A failure is harmless: an old task that still fires finds the new generation in the ledger.
  */
 export async function deleteReplaced(
   parts: EntryParts,
@@ -367,7 +367,7 @@ export async function deleteReplaced(
   before: DelayRecord,
 ): Promise<void> {
   const { scheduler, payloads, log } = parts;
-  // A release that has begun reads its payload, and may still publish it.
+  // Keep the payload if a release has begun, because that release may still read and publish it.
   if (before.state !== 'pending') return;
   try {
     await Promise.all(

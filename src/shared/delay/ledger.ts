@@ -4,7 +4,7 @@ import { hash, type OutgoingMessage } from '../core/message.ts';
 import type { PayloadRef, RecordStore, Recurrence, Revised, Stored } from '../core/ports.ts';
 import type { Packed } from './payloads.ts';
 
-/** How long an entry that has ended is kept: longer than any of its tasks lives. */
+/** How long a fired or cancelled entry is kept: longer than any of its tasks can live. */
 export const endedKeepMs = 40 * 86_400_000;
 export const entryRetentionMs = ({ state }: Pick<DelayRecord, 'state'>): number | 'forever' =>
   state === 'fired' || state === 'cancelled' ? endedKeepMs : 'forever';
@@ -73,12 +73,12 @@ export type DelayRecord = Revised & {
   /** A random id that distinguishes this entry from a deleted entry with the same delay id. */
   readonly incarnation: string;
   readonly dueAtMs: number;
-  /** The hops to the due time are counted from here. */
+  /** The time from which the hops to the due time are counted. */
   readonly armedAtMs: number;
   readonly target: string;
   /** The key of the message; an occurrence of a recurrence adds its due time. */
   readonly key: string;
-  /** One of the two is set until the entry has ended. */
+  /** Either `message` or `payload` is set until the entry has fired or is cancelled. */
   readonly message: OutgoingMessage | null;
   readonly payload: PayloadRef | null;
   readonly seqRef: SourcedSequence | null;

@@ -273,13 +273,15 @@ export function createDelay(parts: DelayParts): VerdictHandler {
       return await deliver(message);
     } catch (error) {
       const verdict = finalVerdictOf(error);
-      // A target that is not allowed has no stream.
+      // A target that is not allowed has no stream, and so gets no tombstone.
       await publishDelayTombstone(parts, allowedTarget(message, parts), message, verdict.reason);
       return verdict;
     }
   };
 
-  /** Copies that arrive while a message is handled get its verdict, and make no call. */
+  /**
+   * Duplicates that arrive while a message is being handled share its verdict, and make no calls.
+   */
   const running = new Map<string, Promise<Verdict>>();
   return neverThrowing(log, (message) => {
     const id = `${message.subscription} ${message.messageId}`;

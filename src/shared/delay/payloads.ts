@@ -51,15 +51,15 @@ export async function pack(
     );
   const encoded = encodePayload(message);
   const whole = payloadRef('', encoded);
-  // Without the digest, other bytes under the same name, of another subscription or an earlier
-  // deployment, would replace those that a task still needs.
+  // The id includes the digest. Otherwise a different payload with the same name, from another
+  // subscription or an earlier deployment, would replace a payload that a task still needs.
   const payload = { ...whole, id: hash(JSON.stringify([...name, whole.sha256])) };
   await payloads.put(payload, encoded, keepMs);
   return { payload };
 }
 
 /**
- * The message that was packed.
+ * Returns a packed message, loading it from the payload store if necessary.
  * @throws PAYLOAD_MISSING, STORE_UNAVAILABLE, MALFORMED_MESSAGE
  */
 export async function unpack(
@@ -71,7 +71,7 @@ export async function unpack(
     : decodePayload(await bytesOf(payloads, packed.payload));
 }
 
-/** A task is tried for 31 days after its due time. */
+/** How long a payload is kept after its due time. A task is retried for 31 days after that time. */
 const keepAfterDueMs = 45 * 86_400_000;
 
 /** How long from now to keep a payload. An overdue message still gets the full retry period. */
@@ -126,7 +126,7 @@ function decodePayload(bytes: Uint8Array): OutgoingMessage {
 }
 
 /**
- * Attributes and ordering key of a message that was stored.
+ * Validates and returns the attributes and ordering key of a stored message.
  * @throws MALFORMED_MESSAGE
  */
 export function checkedHead(

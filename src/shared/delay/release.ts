@@ -62,7 +62,7 @@ const maxPayloadBytes = 20_000_000;
 
 /** The release dependencies, with resolved options and helpers. */
 type Releasing = ResolvedReleaseParts & {
-  /** Runs the work of a task once, under its name. */
+  /** Runs a task's work once, with the task's name as the dedup key. */
   readonly once: Idempotent;
   readonly published: (dueAtMs: number) => void;
 };
@@ -242,7 +242,7 @@ function refuseOtherLedger(ofTask: string | undefined, own: string | undefined):
   );
 }
 
-/** `sentAtMs`: monotonic, before the claim was written. `nowMs`: by the store's clock. */
+/** `sentAtMs`: the monotonic time before the claim was written. `nowMs`: the store's time. */
 type ClaimedEntry = {
   readonly record: DelayRecord;
   readonly version: Version;
@@ -268,7 +268,7 @@ async function publishEntry(
     message = messageToRelease(await unpack(payloads, packedOf(record)), {
       [attribute.key]: keyAtRelease(record),
     });
-    // This comes before the publish, after which nothing but the write of the entry may fail.
+    // Do this before the publish. After the publish, only the write of the entry may fail.
     const next = nextOccurrence(parts, record, nowMs);
     if (record.payload && next !== undefined)
       await keepLonger(payloads, record.payload, keepMsUntil(next, nowMs));

@@ -285,7 +285,8 @@ export const isOnTime = ({ queues, ledger, tasks }: DelayStatus): boolean =>
   queues.every(({ state }) => state === 'running') && ledger.overdue === 0 && !tasks?.missing;
 
 /**
- * How long the counts of an hour are kept: `pubsub-toolkit delay status` looks back a week at most.
+ * How long hourly lateness counts are kept. `pubsub-toolkit delay status` looks back a week at
+ * most.
  */
 export const latenessKeepMs = 8 * 86_400_000;
 

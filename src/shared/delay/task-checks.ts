@@ -50,7 +50,7 @@ export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists'
       );
     },
     async sample(nowMs, size) {
-      // The first sample begins with what is overdue.
+      // The first sample has no lower bound, so it starts with the overdue entries.
       const pages = samplesAheadMs.map((aheadMs) =>
         ledger.inState(
           'pending',

@@ -29,7 +29,7 @@ export type TaskBody = Packed & {
   readonly target?: string;
   /** The message's delay count, if the message is stored outside the task. */
   readonly delayCount?: string;
-  /** Only with a ledger. */
+  /** Set only if the message has a ledger entry. */
   readonly ledger?: LedgerRef;
   /** Where that ledger is. Absent in tasks of 0.2.0 and earlier. */
   readonly ledgerLocation?: string;
@@ -40,8 +40,8 @@ type TaskIdentity = Pick<TaskBody, 'source' | 'key' | 'instruction' | 'hop'> & {
 };
 
 /**
- * A redelivery and a publisher's retry get the task that exists already; a message that is delayed
- * again after its release gets a new one.
+ * A task's deterministic id. A redelivery or a publisher's retry gets the id of the existing task.
+ * A message that is delayed again after its release gets a new id.
  */
 export const taskId = ({ source, key, instruction, delayCount, hop }: TaskIdentity): string =>
   hash(JSON.stringify([source, key, instruction, delayCount, hop]));
@@ -74,7 +74,9 @@ export const hopMs = 18 * dayMs;
 /** The hop length of version 0.1.0, whose tasks are named by hop count and may still be waiting. */
 const countedHopMs = 25 * dayMs;
 
-/** When the next task of a chain fires; computed from the one before and never from a clock. */
+/**
+ * When the next task of a chain fires. Computed from the previous task's time, never from a clock.
+ */
 export const nextHop = (scheduledForMs: number, dueAtMs: number): number =>
   Math.min(dueAtMs, scheduledForMs + hopMs);
 

@@ -47,7 +47,7 @@ export type LookedUp = {
 
 /** Access to the ledger inside the user's transactions. */
 export interface DelayTransactions<Transaction> {
-  /** The store's wall clock, by which marks are due. */
+  /** The store's wall clock, which decides when marks are due. */
   readonly nowMs: () => number;
   /**
    * Reads the entries in the transaction, its own writes included, in the order of the keys.

@@ -372,7 +372,7 @@ export const withAttemptStarted = (
   key?: string,
 ): Pick<Cursor, 'started' | 'tried'> => {
   const seq = cursor.last + 1;
-  // An earlier epoch may have left the same number there.
+  // Compare the key too, because `tried` may hold the same sequence number from an earlier epoch.
   const before = key === undefined || cursor.tried?.key === key ? cursor.tried : undefined;
   if (before?.seq !== seq)
     return { started: seq, tried: { seq, sinceMs: nowMs, ...(key && { key }) } };

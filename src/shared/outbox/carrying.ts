@@ -13,7 +13,7 @@ export type CarryingParts = {
   readonly handoffMs: number;
 };
 
-/** A group that is published and still in its counter. `untilMs` is monotonic. */
+/** A group that has been published but is still stored in its counter. `untilMs` is monotonic. */
 type Spent = { readonly entries: readonly Entry[]; readonly untilMs: number; wakeUp?: () => void };
 
 /**
@@ -54,12 +54,14 @@ export function createCarrier(
   };
 
   return {
-    /** For the stream's next commit; `undefined` while no group may be carried. */
+    /**
+     * What the stream's next commit needs to carry a group; `undefined` while carrying is disabled.
+     */
     async carrying(stream: string): Promise<Carrying | undefined> {
       if (!isFound || clock.monotonicMs() >= askAgainAtMs) isFound = ask();
       return (await isFound) ? { published: spent.get(stream)?.entries ?? [], keepMs } : undefined;
     },
-    /** @param sinceMs monotonic, before they were numbered */
+    /** @param sinceMs the monotonic time before the entries were numbered */
     published(stream: string, entries: readonly Entry[], sinceMs: number): void {
       spent.set(stream, {
         entries: entries.map((entry) => ({ ...entry, message: null })),
@@ -102,7 +104,7 @@ export function createCarrier(
   };
 }
 
-/** Counters that a relay unloads at a time. */
+/** The number of counters that a relay unloads concurrently. */
 const countersAtOnce = 16;
 
 /**

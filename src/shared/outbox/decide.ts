@@ -135,7 +135,7 @@ export type Unnumbered = Pick<
   readonly movedFrom?: string;
 };
 
-/** The counter of a stream, or the instant of the read that found none, by the store's clock. */
+/** A stream's counter or, if there is none, the store's time at the read that found none. */
 export type CounterState =
   | { readonly counter: Counter; readonly version: Version }
   | { readonly absentAtMs: number };
@@ -550,7 +550,7 @@ export const recentIdleWakeups = (idleWakeupsAtMs: readonly number[], nowMs: num
     .filter((atMs) => nowMs - atMs < standbyRules.idleWakeupWindowMs)
     .slice(-standbyRules.idleWakeupCount);
 
-/** 1 s, doubled each time, 5 min at most. */
+/** The relay's back-off: starts at 1 s, and doubles with each attempt up to 5 min. */
 export const relayBackoffMs = (attempts: number): number =>
   exponentialBackOff(attempts - 1, 1_000, 300_000);
 

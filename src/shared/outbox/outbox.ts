@@ -173,7 +173,7 @@ export const writeWithin = <Transaction>(
     return collection.write();
   });
 
-/** One draft or several, as a list. */
+/** Normalises one draft or several drafts to a list. */
 export const toDraftList = <D>(given: D | readonly D[]): readonly D[] =>
   Array.isArray(given) ? given : [given as D];
 

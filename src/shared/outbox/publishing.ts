@@ -29,12 +29,12 @@ export function countThatFits<T>(
   return end === -1 ? items.length : end;
 }
 
-/** What is published of an entry. */
+/** The fields of an entry that are needed to publish it. */
 type Publishable = Pick<Entry, 'topic' | 'message'>;
 
 /**
- * Topic and ordering key: only messages that have both in common share a request, since the service
- * refuses two ordering keys in one.
+ * An entry's topic and ordering key. Only messages that agree in both share a request, because
+ * Pub/Sub refuses a request with two ordering keys.
  */
 export const destinationOf = ({ topic, message }: Publishable): string =>
   `${topic} ${message?.orderingKey ?? ''}`;
@@ -169,8 +169,8 @@ export function createMarker(streams: StreamStore, keepMs: number) {
   let commits = 0;
 
   /**
-   * The calls whose marks fit one commit together, at least one; a body that the entry keeps
-   * counts.
+   * Takes the waiting calls whose marks fit into one commit, and always at least one call. A body
+   * that an entry keeps counts towards the commit's size.
    */
   const nextCalls = () => {
     const marks: Mark[] = [];

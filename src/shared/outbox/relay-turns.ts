@@ -184,7 +184,7 @@ export function createStreamRelay(parts: TurnParts, isAsked = false) {
         ...(isLate && { version }),
       })),
     ).catch((error: unknown) => {
-      // Whatever the store says, the messages are in their topic and were not refused.
+      // The publish succeeded, so no store error may be reported as a refusal by the topic.
       throw new ToolkitError(
         'STORE_UNAVAILABLE',
         `published, but not marked in the outbox: ${textOf(error)}`,

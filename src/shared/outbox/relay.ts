@@ -199,8 +199,8 @@ function createCounterWatch(
 }
 
 /**
- * @returns `round` runs one round, in which each stream with due entries has one turn; `atWork`:
- * turns that are not over
+ * @returns `round`, which runs one round that gives each stream with due entries one turn, and
+ *   `atWork`, the turns that are still running
  */
 function createRounds(
   given: RuntimeRelayParts,

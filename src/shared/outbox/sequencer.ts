@@ -118,7 +118,7 @@ type StreamQueue = {
   isNumbering: boolean;
 };
 
-/** Groups of a stream that may be numbered while an older one is still being published. */
+/** How many groups of a stream may be numbered while an older group is still being published. */
 const groupsAhead = 4;
 /**
  * Streams that are numbered at a time. With more, calls would spend their timeout in the queue of
@@ -193,8 +193,8 @@ export function createRuntimeSequencer<Transaction>(
     { fresh, old, refused, isCarried }: NumberedGroup,
     sinceMs: number,
   ) => {
-    // The other half is for the request itself: once `handoffMs` is over, a relay publishes what is
-    // not marked.
+    // Start publishing only in the first half of `handoffMs`, to leave time for the request. After
+    // `handoffMs`, a relay publishes every entry that is not marked as published.
     const untilMs = sinceMs + handoffMs / 2;
     const mayPublish = isDirect || (!isStrict && clock.monotonicMs() < untilMs);
     const outcomes = await publishInOrder(publishing, mayPublish ? fresh : []);

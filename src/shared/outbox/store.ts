@@ -171,8 +171,8 @@ export interface StreamStore<Transaction = unknown> {
    */
   searchFromMs?(): number | undefined;
   /**
-   * The streams whose counters carry a group that is due at that instant. A store without it and
-   * `unload` is never given a group to carry.
+   * The streams whose counters carry a group that is due at `nowMs`. A store that lacks this method
+   * and `unload` is never given a group to carry.
    */
   dueCounters?(nowMs: number): AsyncIterable<string>;
   /**

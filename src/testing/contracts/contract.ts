@@ -10,8 +10,9 @@ export type ContractHooks = { readonly test: (title: string, run: () => Promise<
 export type OpenStore<S> = () => S | Promise<S>;
 
 /**
- * Registers a test for each call of a store whose database cannot be reached. The code makes a
- * message come again, and has a write looked for that may have been applied.
+ * Registers a test for each call of a store whose database cannot be reached. The error code
+ * matters: it causes a redelivery, and makes the caller check whether a write was applied after
+ * all.
  */
 export function downTests<S>(
   { test }: ContractHooks,
@@ -28,15 +29,15 @@ export function downTests<S>(
 }
 
 /**
- * Compares what is stored: bytes by value, whatever their class, and a field that is `undefined` as
- * one that is not there.
+ * Compares stored values. Bytes are compared by value, whatever their class, and an `undefined`
+ * field equals a missing field.
  */
 export const assertStored = (actual: unknown, expected: unknown): void =>
   assert.deepEqual(plain(actual), plain(expected));
 
 /**
- * Both sides become JSON of this module: under Jest the objects of a database's client have other
- * prototypes than those of a test.
+ * Converts a value to plain JSON objects of this realm. Under Jest, the objects of a database
+ * client have different prototypes from those of a test.
  */
 function plain(value: unknown): unknown {
   if (value === undefined) return undefined;

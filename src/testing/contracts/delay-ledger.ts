@@ -13,7 +13,7 @@ import { recordTests, roundedMs, written } from './record-store.ts';
 
 const dueAtMs = Date.UTC(2026, 6, 1);
 
-/** An entry as a message schedules it. */
+/** A new ledger entry, as a delayed message would create it. */
 function entryOf(id: string, changes: Partial<DelayRecord> = {}): DelayRecord {
   const entry = created({
     id,

@@ -51,7 +51,7 @@ export function fifoStoreContract(
   const { test } = hooks;
   recordTests<Cursor>(hooks, open, openDown, (runId, rev) => cursorOf(rev, { runId, blocked }));
 
-  /** An open store, and the places of a consumer that nobody has used. */
+  /** Opens a store, with a helper that builds stream positions for a new consumer. */
   const begin = async () => {
     const consumer = `contract-${system.randomId()}`;
     const at = (seq: number, changes: Partial<StreamPosition> = {}): StreamPosition => ({
@@ -333,7 +333,7 @@ function assertPlace(
   );
 }
 
-/** What is due, by stream: a sweep may begin with any. */
+/** The due parked messages, sorted by stream, because a store may begin with any stream. */
 async function dueOf(
   store: FifoStore,
   consumer: string,

@@ -35,7 +35,7 @@ export function fifoTransactionsContract<Transaction>(
   openDown?: OpenStore<FifoTransactionsUnderTest<Transaction>>,
 ): void {
   const { test } = hooks;
-  /** A stream whose number 7 is done and whose number 8 is parked. */
+  /** Sets up a stream in which sequence number 7 is done and 8 is parked. */
   const begin = async () => {
     const under = await open();
     const consumer = `contract-${system.randomId()}`;
@@ -49,7 +49,7 @@ export function fifoTransactionsContract<Transaction>(
       unpark: [place],
       park: parkedAt({ ...place, seq: 9 }),
     };
-    /** Writes and marks in a step of its own. */
+    /** Writes an effect and its dedup marker in a separate step of the transaction. */
     const step = async (steps: Steps<Transaction>, id: string) => {
       const one = steps.begin();
       await one.marker(id);

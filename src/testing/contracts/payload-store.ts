@@ -32,7 +32,7 @@ export function payloadStoreContract(
     assertNone(await store.get(payloadRef(newId(), payloadOf(10))));
   });
 
-  // A store may divide what is large, and lose a byte at a seam.
+  // Sizes around chunk boundaries, where a store that splits large payloads might lose a byte.
   for (const length of [0, 1, 999_999, 1_000_000, 1_000_001, 2_000_000, 4_000_001, 10_000_000]) {
     test(`${length} bytes come back as they were`, async () => {
       const bytes = payloadOf(length);
@@ -132,7 +132,7 @@ export function payloadStoreContract(
   });
 }
 
-/** No difference is shown, here and below: it may be of megabytes. */
+/** This assertion and the next print no diff, because a diff could be megabytes long. */
 const assertNone = (actual: Uint8Array | undefined): void =>
   assert.ok(actual === undefined, 'bytes come that are not those of the reference');
 
@@ -142,7 +142,7 @@ function assertBytes(actual: Uint8Array | undefined, expected: Uint8Array): void
   assert.ok(Buffer.from(expected).equals(actual), 'other bytes come back than were put');
 }
 
-/** Bytes that repeat nowhere near a megabyte, so that no two parts are alike. */
+/** Pseudo-random bytes with a period far above a megabyte, so that no two chunks are equal. */
 export function payloadOf(length: number, seed = 1): Buffer {
   const bytes = Buffer.alloc(length);
   let state = seed;

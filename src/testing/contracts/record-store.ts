@@ -19,7 +19,7 @@ export function recordStoreContract(
   recordTests(hooks, open, openDown, dedupRecordOf);
 }
 
-/** What dedup stores of a key, with whatever a store may lose. */
+/** A dedup record with the kinds of values that a store might lose or alter. */
 export const dedupRecordOf = (runId: string, rev: number): DedupRecord => ({
   v: 1,
   rev,
@@ -40,14 +40,14 @@ export const dedupRecordOf = (runId: string, rev: number): DedupRecord => ({
 });
 
 const keepMs = 60_000;
-/** An age may be told by what is left of a time to live, which a store rounds. */
+/** The tolerance for a record's age. A store may derive the age from a rounded remaining TTL. */
 export const roundedMs = 2;
-/**
- * Longer than a record is kept by a store that takes the minute's milliseconds for microseconds.
- */
+/** Long enough for a record to expire in a store that mistakes `keepMs` for microseconds. */
 const laterMs = 65;
 
-/** The same promises of every store that is a record store among others. */
+/**
+ * Registers the record-store tests. The contracts of stores that extend `RecordStore` reuse them.
+ */
 export function recordTests<R extends Revised>(
   hooks: ContractHooks,
   open: OpenStore<RecordStore<R>>,
@@ -224,7 +224,7 @@ export function written<R>(result: PutResult<R>): Version {
   return result.version;
 }
 
-/** What the loser of a put is told. */
+/** Asserts that a put was refused, and returns the conflicting record. */
 export function refused<R>(result: PutResult<R>): Stored<R> | undefined {
   assert.ok('conflict' in result, 'a put that had to be refused was applied');
   return result.conflict;
@@ -237,16 +237,16 @@ async function there<R extends Revised>(store: RecordStore<R>, key: string): Pro
 }
 
 /**
- * Of three reads, the one with the latest `writtenAtMs`. A store that reads its clock and then the
- * time to live, as Redis 7.0 does, dates a write too early when its process is suspended between
- * the two.
+ * Reads a record three times, and returns the read with the latest `writtenAtMs`. A store that
+ * reads its clock and then the TTL, as Redis 7.0 does, dates a write too early if its process is
+ * suspended between those two steps.
  */
 async function dated<R extends Revised>(store: RecordStore<R>, key: string): Promise<Stored<R>> {
   const reads = [await there(store, key), await there(store, key), await there(store, key)];
   return reads.reduce((latest, read) => (read.writtenAtMs > latest.writtenAtMs ? read : latest));
 }
 
-/** Reads until the store's clock has gone on. */
+/** Reads a record repeatedly until the store's clock has advanced by `laterMs`. */
 async function readLater<R extends Revised>(
   store: RecordStore<R>,
   key: string,

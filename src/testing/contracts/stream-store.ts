@@ -23,7 +23,7 @@ export type StreamsUnderTest<Transaction> = {
 };
 
 const keepMs = 60_000;
-/** Later than any entry is due. */
+/** A time after the due time of every entry. */
 const endOfTimeMs = Date.UTC(2100, 0, 1);
 
 const entryOf = (key: string, seq: number, changes: Partial<Entry> = {}): Entry => ({
@@ -46,7 +46,7 @@ const entryOf = (key: string, seq: number, changes: Partial<Entry> = {}): Entry 
 });
 const unorderedOf = (key: string) => entryOf(key, 0, { stream: '', epoch: 0 });
 
-/** Gives the keys the numbers from the first on. */
+/** Builds an append that gives `keys` consecutive sequence numbers, starting at `first`. */
 const numberingOf = (
   keys: readonly string[],
   first: number,
@@ -74,7 +74,7 @@ export function streamStoreContract<Transaction>(
   openDown?: OpenStore<StreamsUnderTest<Transaction>>,
 ): void {
   const { test } = hooks;
-  /** A store in which the keys have the numbers from 1 on. */
+  /** Opens a store in which `keys` have consecutive sequence numbers, starting at 1. */
   const numbered = async (keys: readonly string[], changes: Partial<Entry> = {}) => {
     const { streams } = await open();
     const appended = await streams.append('s', numberingOf(keys, 1, 'absent', changes));
@@ -330,7 +330,7 @@ export function streamStoreContract<Transaction>(
       const stop = streams.watch(
         2_000,
         (dueAtMs) => {
-          // Nothing is due from then on, until the entry is.
+          // Nothing is due from 2,000 onwards yet, so postpone the entry to 5,000.
           if (dueAtMs === undefined) return void postponeOnce().catch(reject);
           if (dueAtMs === 2_000) return;
           stop();
@@ -368,7 +368,7 @@ export function compactStoreContract(
   };
   const entry = entryOf('a', 1, { message });
   const numbering = numberingOf(['a'], 1, 'absent', { message });
-  /** A store whose counter carries that entry, due at 1,000. */
+  /** Opens a store whose counter carries `entry`, due at 1,000. */
   const carrying = async () => {
     const { streams } = await open();
     assert.ok(streams.dueCounters && streams.unload, 'compact mode needs dueCounters and unload');
@@ -427,7 +427,7 @@ export function compactStoreContract(
   });
 }
 
-/** A store may add fields of its own. */
+/** Compares only the expected fields, because a store may add its own fields. */
 function assertEntry(actual: Entry | undefined, expected: Entry): void {
   const names = Object.keys(expected) as (keyof Entry)[];
   assertStored(Object.fromEntries(names.map((name) => [name, actual?.[name]])), expected);

@@ -32,7 +32,7 @@ import { sharedCallsOf } from './shared-calls.ts';
 import { shareListeners } from './shared-listeners.ts';
 import { unchangedSince } from './versions.ts';
 
-/** Messages read at once to learn which streams are due. */
+/** The page size of the query that finds the streams with due parked messages. */
 const duePage = 20;
 
 /** A consumer's parked messages, in the orders that have an index. */
@@ -249,7 +249,7 @@ export function parkedFields(parked: Parked, clock: Pick<Clock, 'nowMs'>): Recor
   const { publishTimeMs = null, deliveryAttempt: _, ...kept } = message;
   return {
     ...fieldsOf(fields, clock, 'forever'),
-    // No query reads it yet.
+    // No query reads `shard` yet.
     shard: shardOf(parked.stream),
     message: {
       ...kept,

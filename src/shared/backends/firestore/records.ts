@@ -84,7 +84,7 @@ export function recordStoreFactory<R extends Revised>(
 }
 
 /**
- * A document that must be a record.
+ * Reads a document as a record, and validates the record.
  * @throws RECORD_UNREADABLE
  */
 export function recordOf<R extends Revised>(snapshot: DocumentSnapshot): Stored<R> | undefined {
@@ -143,7 +143,7 @@ export function fieldsOf(
   return keepMs === 'forever' ? fields : { ...fields, expireAt: expiryOf(clock, keepMs) };
 }
 
-/** The last ms of the year 9999, which is the last that Firestore holds. */
+/** The last millisecond of the year 9999, the latest timestamp that Firestore can store. */
 const latestMs = 253_402_300_799_999;
 
 /**

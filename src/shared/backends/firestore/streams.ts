@@ -296,8 +296,8 @@ export function firestoreCompleteStreamStore(
 
     watchCounters: watchingField(counters, carriedDueAt),
 
-    // In a transaction: a write on the counter's version might lose against a busy publisher each
-    // time.
+    // Uses a transaction, because a write conditional on the counter's version might lose to a busy
+    // publisher every time.
     unload: (stream, nowMs) =>
       withStoreErrors(() =>
         db.runTransaction(async (transaction) => {

@@ -16,13 +16,13 @@ export function instantIn(version: Version, Instant: typeof Timestamp): Timestam
  */
 const instants = new WeakMap<Firestore, typeof Timestamp>();
 
-/** The version of a write, which `unchangedSince` can take from now on. */
+/** The version of a write. Also remembers the client's `Timestamp` class for `unchangedSince`. */
 export function versionSeen(db: Firestore, updateTime: Timestamp): Version {
   instants.set(db, updateTime.constructor as typeof Timestamp);
   return versionOf(updateTime);
 }
 
-/** The precondition of a write. */
+/** The precondition that a document still has the given version. */
 export const unchangedSince = (db: Firestore, version: Version) => ({
   lastUpdateTime: instantIn(
     version,

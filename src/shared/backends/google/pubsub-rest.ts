@@ -6,8 +6,8 @@ import { publisherOver, type RequestClient } from './pubsub.ts';
 import type { Rest } from './rest.ts';
 
 /**
- * JSON takes up to six times the bytes of a message, and Pub/Sub's limit for a request may count
- * those.
+ * The largest request sent over REST. JSON can make a message six times larger, and Pub/Sub's
+ * request limit may apply to that size.
  */
 const maxBytes = 1_000_000;
 
@@ -23,7 +23,8 @@ const retryOn = [
 
 /**
  * Publishes without Google's client, with the checks and errors of `pubsubPublisher`.
- * @param byClient takes requests of more than a megabyte, and topics whose names a URL would change
+ * @param byClient the fallback for requests over a megabyte, and for topic names that a URL would
+ *   alter
  */
 export function restPublisher(rest: Rest, projectId: string, byClient: Publisher): Publisher {
   const client: RequestClient = {
@@ -50,7 +51,7 @@ const inJson = (message: OutgoingMessage) => ({
   data: Buffer.from(message.data).toString('base64'),
 });
 
-/** A subscription as Google's client reads it. */
+/** Reads a subscription over REST, in the format that Google's client returns. */
 export const restSubscription = (rest: Rest, name: string): ReadSubscription => ({
   name,
   async getMetadata() {
@@ -77,7 +78,7 @@ export async function restHasPermission(
   return permissions.includes(permission);
 }
 
-/** JSON spells a duration as `1.5s`. */
+/** Converts REST durations such as `1.5s` to the client's `{ seconds }` format. */
 const withDurations = (fields: object): object =>
   Object.fromEntries(
     Object.entries(fields).map(([name, value]) => [

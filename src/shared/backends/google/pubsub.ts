@@ -7,7 +7,7 @@ import type { Publisher } from '../../core/ports.ts';
 import { codeOf, grpcCode, isUnwritable } from './grpc.ts';
 import { type PublishingClient, publisherClientOf, publishingClient } from './pubsub-internals.ts';
 
-/** Longest that the client tries one request, its own retries included; its default is 600 s. */
+/** The client's total timeout for a request, including its own retries. Its default is 600 s. */
 const publishTimeoutMs = 15_000;
 
 /** The part of Google's `v1.PublisherClient` that sends one request. */
@@ -67,8 +67,8 @@ function checkedRequest(topic: unknown, messages: unknown): OutgoingMessage[] {
 function publishError(error: unknown, topic: string): ToolkitError {
   // A missing topic or permission may be fixed later, so those errors are retryable.
   const isRefused = codeOf(error) === grpcCode.invalidArgument || isUnwritable(error);
-  // An error without a code is never about the message, which was checked: the client is closed or
-  // has no credentials.
+  // An error without a code is never about the message, which was already validated. Such an error
+  // means that the client is closed or has no credentials.
   return isRefused
     ? new ToolkitError('REFUSED', `topic ${topic} refused the message: ${textOf(error)}`, error)
     : new ToolkitError(

@@ -242,7 +242,7 @@ function checkRedisClient(client: unknown, taker: string): void {
 
 /** A connection's number of pending commands, and the time since which it has owed a reply. */
 type Connection = { waiting: number; silentSinceMs: number };
-/** Several stores may use one client. */
+/** Connection state by client, because several stores may share a client. */
 const connections = new WeakMap<object, Connection>();
 
 function connectionOf(client: object): Connection {

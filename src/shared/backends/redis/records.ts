@@ -49,8 +49,8 @@ else ${now} redis.call('SET',KEYS[1],ARGV[2]..'@'..now..ARGV[3]) end
 return 'written'`);
 
 /**
- * ARGV: the revision, the first line, the last, the time to live, and the instant from which it
- * counts, if not from now.
+ * ARGV: the revision, the value's parts before and after its timestamp, the TTL, and optionally the
+ * time from which the TTL counts (by default now).
  */
 const keepScript = script(`${get}
 if v and tonumber(string.match(v,'^%d+'))>=tonumber(ARGV[1]) then ${told} end

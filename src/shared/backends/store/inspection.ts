@@ -105,7 +105,7 @@ export interface Queries
 }
 
 export type { Count, LimitedRows, ReadSummary, RowPage };
-/** By the store's clock. */
+/** When a record was created and last written, by the store's clock. */
 export type Written = { readonly createdAtMs: number; readonly writtenAtMs: number };
 /** An opaque name for `Queries.message`. */
 type HasBody = { readonly body: string };

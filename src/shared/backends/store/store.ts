@@ -29,7 +29,9 @@ export type TransactionSettings = {
   readonly timeoutMs?: number | undefined;
 };
 
-/** What deduplication needs of a database. Redis and Firestore's REST API offer only this. */
+/**
+ * The part of a database that deduplication needs. Redis and Firestore's REST API offer only this.
+ */
 export interface KeyStore {
   readonly records: RecordStore<DedupRecord>;
   readonly duplicates: KeepDuplicates;
@@ -59,7 +61,9 @@ export type SetupFault = {
 export interface Store<Transaction> extends KeyStore {
   /** The database product, for error messages. */
   readonly name: string;
-  /** Equal for two stores exactly if they hold the same data within a project. */
+  /**
+   * Identifies the data: two stores in a project have the same location exactly if they share data.
+   */
   readonly location: string;
   /** @deprecated Relays now stand by on every database. */
   readonly billsReads?: boolean;

@@ -130,7 +130,7 @@ function fitting(attributes: Readonly<Record<string, string>>): Record<string, s
   return Object.fromEntries([...own, ...ours].map(([name, value]) => [name, fittingText(value)]));
 }
 
-/** Attributes that a dead letter adds to its message, the most needed first. */
+/** The attributes that a dead letter adds to its message, the most important first. */
 const added = [
   attribute.deadReason,
   attribute.key,

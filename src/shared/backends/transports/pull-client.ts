@@ -16,12 +16,12 @@ import { halfCloseStreams, onExtensionRefused } from '../google/pubsub-internals
 import type { Slot } from './slots.ts';
 
 /**
- * The first version whose subscription can be closed without dropping the acks of what is being
- * handled.
+ * The first client version that can close a subscription without dropping the acks of messages that
+ * are still being handled.
  */
 const minVersion = '5.3.1';
 
-/** @throws INVALID_SETTINGS for a subscription of a client that loses acks when it closes */
+/** @throws INVALID_SETTINGS if the subscription's client is a version that loses acks on close */
 export function checkClient(subscription: PulledSubscription): void {
   const options: object | undefined = subscription.pubsub?.options;
   const version = String(options && Reflect.get(options, 'libVersion'));

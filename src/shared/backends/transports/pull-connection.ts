@@ -70,7 +70,7 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
     );
   };
   const onClose = () => {
-    // Without an error the caller has closed it.
+    // A close without an error came from the caller, so the subscription is not reopened.
     if (!hasFailed) return;
     hasFailed = false;
     cancel = clock.after(jittered(system, reopenMs), () => {

@@ -45,7 +45,7 @@ function createFindings() {
  * A.4).
  */
 const streamSeconds = { plain: 10, exactlyOnce: 60 } as const;
-/** A dead-letter subscription keeps a message that long at most. */
+/** The longest time that a dead-letter subscription can retain a message: 31 days. */
 const longestRetentionSeconds = 2_678_400;
 
 /**

@@ -4,13 +4,13 @@ import { isObject, tryParseJson } from '../json.ts';
 import { doubting, type Language, Misfit, Uncertain } from './language.ts';
 
 /**
- * avsc reads definitions and single values, and compares revisions. Records, unions and collections
- * are walked here: avsc would fill in fields that JSON lacks, and allocate as many items as a few
- * wrong bytes announce.
+ * avsc parses definitions and single values, and compares revisions. Records, unions and
+ * collections are traversed here instead, because avsc would fill in fields that the JSON lacks,
+ * and would allocate as many items as a corrupt count announces.
  */
 export const avro: Language<Type> = {
   parse(definition) {
-    // Most runs have no schema and never load it.
+    // avsc is loaded lazily, because most programs use no schema.
     const avsc: typeof import('avsc') = createRequire(import.meta.url)('avsc');
     const long = avsc.types.LongType.__with(wideLong);
     const typeHook = (schema: unknown) =>
@@ -42,7 +42,10 @@ function jsonOf(what: string, text: string): unknown {
 
 const isLong = (value: unknown) => Number.isInteger(value) && Math.abs(Number(value)) <= 2 ** 63;
 
-/** avsc's own long refuses more than 53 bits. A check can do without the last digits. */
+/**
+ * A `long` type that accepts 64 bits; avsc's own refuses more than 53. Validation does not need the
+ * exact digits.
+ */
 const wideLong = {
   fromBuffer: (bytes: Buffer) => Number(bytes.readBigInt64LE()),
   toBuffer: (value: number) => Buffer.from(BigInt64Array.of(BigInt(value)).buffer),
@@ -87,7 +90,7 @@ function isSingleValue(type: Type, value: unknown): boolean {
   return type.isValid(value);
 }
 
-/** A value of a union names its branch, as `{"string":"a"}`; null stands alone. */
+/** In JSON, a union value names its branch, as in `{"string":"a"}`. Only null is not wrapped. */
 function checkBranch(
   { types: branches }: types.WrappedUnionType,
   value: unknown,
@@ -125,7 +128,8 @@ function checkBinary(root: Type, data: Buffer): void {
     for (let count = number(); count !== 0; count = number()) {
       // A negative count is followed by the size of its block.
       if (count < 0) number();
-      // An item that takes no byte, as null, stands for all of them.
+      // Stop after an item that takes no bytes, such as null, because the remaining items are the
+      // same.
       for (let left = Math.abs(count), from = -1; left > 0 && from !== at; left--) {
         from = at;
         item();

@@ -1,7 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { isNestedDeeper, maxJsonLevels } from '../json.ts';
 
-/** A language of schemas. Each function throws an Error that says what is wrong. */
+/** A schema language. Each function throws an Error that says what is wrong. */
 export type Language<Parsed> = {
   parse(definition: string): Parsed;
   checkJson(schema: Parsed, text: string): void;

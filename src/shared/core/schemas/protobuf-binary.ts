@@ -16,8 +16,8 @@ export function checkBinary(type: protobuf.Type, data: Uint8Array): void {
 }
 
 /**
- * Returns the numbers of the known fields. A field of another wire type counts as unknown, and
- * unknown ones are passed over.
+ * Reads a message, and returns the numbers of its known fields. A field with the wrong wire type
+ * counts as unknown, and unknown fields are skipped.
  */
 function readFields(slots: Readonly<Record<number, Slot>>, data: Uint8Array): Set<number> {
   const present = new Set<number>();

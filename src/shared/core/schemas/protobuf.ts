@@ -8,8 +8,8 @@ const isOfExtension = /the unknown field "\[/;
 const quotedFraction = /"-?\d*(\.\d*|(\.\d*)?[eE][+-]?\d+)"/;
 
 /**
- * protobufjs reads definitions and the wire. Its conversions take nearly anything, so messages are
- * held against their fields here.
+ * protobufjs parses definitions and the wire format. Its conversions accept nearly anything, so
+ * messages are validated against their fields here.
  */
 export const protocolBuffers: Language<protobuf.Type> = {
   parse(definition) {
@@ -58,7 +58,7 @@ const shapeOf = (field: protobuf.Field): string =>
     field instanceof protobuf.MapField && field.keyType,
   ].join();
 
-/** Fields that are not required may come and go; no field may change. */
+/** A revision may add or remove fields that are not required, but may not change a field. */
 function checkRevision(before: protobuf.Type, next: protobuf.Type, seen: Set<protobuf.Type>): void {
   if (seen.has(before)) return;
   seen.add(before);

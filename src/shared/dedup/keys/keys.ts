@@ -199,7 +199,7 @@ function keyNamed(text: string): KeyOf {
 }
 
 function attributeOf({ attributes }: Message, name: string): string {
-  // A push without wrapper has its attributes as headers, which are in lower case.
+  // An unwrapped push delivers attributes as HTTP headers, whose names are in lower case.
   const known = Object.hasOwn(attributes, name) ? name : name.toLowerCase();
   const value = Object.hasOwn(attributes, known) ? attributes[known] : undefined;
   if (value === undefined) throw missing(`the attribute ${name} is missing`);

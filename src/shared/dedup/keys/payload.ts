@@ -22,14 +22,14 @@ export function compiled(path: string): JSONPathQuery {
 }
 
 /**
- * The one value at a path.
+ * The value at a JSONPath, which must match exactly one value.
  * @throws KEY_MISSING, MALFORMED_MESSAGE
  */
 export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue): JSONValue {
   let value: JSONValue = null;
   let count = 0;
   try {
-    // Lazily, since `query` would put all that it finds on the stack.
+    // Uses `lazyQuery`, because `query` would put all matches on the call stack.
     for (const node of query.lazyQuery(payload)) {
       value = node.value;
       count++;
@@ -64,7 +64,7 @@ export function canonicalFieldsOf(
   return fields.map((values) => values.map(written).join('\n')).join('\t');
 }
 
-/** RFC 8785. @throws for a lone surrogate */
+/** Serialises a value as canonical JSON (RFC 8785). @throws for a lone surrogate */
 const written = (value: JSONValue): string => canonicalize(value) ?? '';
 
 /**
@@ -77,7 +77,7 @@ export function canonical(value: JSONValue, place: string): string {
   try {
     return written(value);
   } catch {
-    // Nothing else that comes out of JSON is refused.
+    // A lone surrogate is the only parsed JSON value that canonicalisation rejects.
     throw malformed(`${place} holds a lone surrogate`);
   }
 }
@@ -125,7 +125,10 @@ const levels = 500;
  * the two never collide.
  */
 const mark = '\0';
-/** Fifteen digits fit a double; a reviver makes parsing five times as slow. */
+/**
+ * Matches JSON that may need the reviver, which makes parsing five times slower. Numbers of up to
+ * fifteen digits fit a double.
+ */
 const mayNeedMarks = /[\d.]{16}|\d[eE]|\\u0000/;
 
 function marked(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
@@ -142,7 +145,7 @@ function decimal(source: string): string {
   if (whole === undefined) return source;
   const digits = (whole + fraction).replace(/^0+/, '');
   if (digits === '') return '0';
-  // A loop: the pattern /0+$/ takes quadratic time.
+  // Trims trailing zeros in a loop, because the pattern /0+$/ takes quadratic time.
   let end = digits.length;
   while (digits[end - 1] === '0') end--;
   const exponent = Number(power) - fraction.length + digits.length - end;

@@ -12,7 +12,7 @@ export type GroupKey = Pick<DeadLetterRecord, 'subscription' | 'consumer' | 'rea
 /** A dead letter without its message. */
 export type DeadLetterRow = Omit<DeadLetterRecord, 'message'> & {
   readonly id: string;
-  /** By the store's clock. */
+  /** The time of the last write, by the store's clock. */
   readonly writtenAtMs: number;
   /** Its position in its group, which the database chooses: `deadAtMs` or `writtenAtMs`. */
   readonly orderMs: number;

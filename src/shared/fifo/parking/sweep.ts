@@ -15,7 +15,7 @@ import { createStreamSweep, type Sweep, waitsForOperator } from './sweep-stream.
 
 /** How many streams a sweep checks concurrently. */
 const streamsAtOnce = 16;
-/** The sweep does not wait for a handler that takes longer. */
+/** The longest that a sweep waits for one stream's handler. */
 const streamMs = 60_000;
 /** Longer than the interval of the duplicate check. */
 const lookAheadMs = 86_400_000;

@@ -42,7 +42,7 @@ import type { StreamItem } from '../stream-item.ts';
 /** How often the message at the head has failed, and whether its stream is diverted. */
 export type HeadState = Pick<Cursor, 'attempts' | 'blocked'>;
 
-/** A sequence number that is done. */
+/** The outcome when a sequence number is finished and the stream moves past it. */
 export type SequenceDone = {
   readonly kind: 'passes';
   readonly verdict: Verdict;
