@@ -157,7 +157,14 @@ export async function runCli(
  * Existing scripts expect exit code 1 when these commands cannot run. Newer commands use 2, and
  * keep 1 for findings.
  */
-const failsWithOne: readonly string[] = ['emulator', 'demo', 'redrive', 'fifo', 'delay', 'relay'];
+const commandsFailingWithCode1: readonly string[] = [
+  'emulator',
+  'demo',
+  'redrive',
+  'fifo',
+  'delay',
+  'relay',
+];
 
 /**
  * Runs the command and exits the process. A failure is printed as one sentence, or as one line of
@@ -197,7 +204,7 @@ export async function main(
       console.error(
         `pubsub-toolkit${definitionOf(name) ? ` ${name}` : ''}: ${lines.map(printable).join('\n')}`,
       );
-    return failsWithOne.includes(commandKeyOf(name)) ? 1 : 2;
+    return commandsFailingWithCode1.includes(commandKeyOf(name)) ? 1 : 2;
   });
   // Exit explicitly, because a client that cannot reach its service may keep retrying for minutes.
   process.stdout.write('', () => process.exit(code));

@@ -21,7 +21,7 @@ export type ProgressParts = {
   readonly terminal: ((text: string) => void) | undefined;
 };
 
-const patienceMs = 2_000;
+const showAfterMs = 2_000;
 const everyMs = 1_000;
 const clearLine = '\r\u001b[K';
 
@@ -46,7 +46,7 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
     begin(given) {
       what = given;
       fromMs = clock.monotonicMs();
-      if (terminal) cancel = clock.after(patienceMs, show);
+      if (terminal) cancel = clock.after(showAfterMs, show);
     },
     say(given) {
       step = given;
@@ -61,7 +61,7 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
       clear();
       const result = await work();
       fromMs = clock.monotonicMs();
-      cancel &&= clock.after(patienceMs, show);
+      cancel &&= clock.after(showAfterMs, show);
       return result;
     },
     end() {

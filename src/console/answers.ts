@@ -4,14 +4,14 @@ import type { Clock } from '../shared/core/ports.ts';
 import type { PageReader, PageReports, Report } from './reads/page-reports.ts';
 
 /** How long a report is cached. Viewers who refresh a page at the same time share one read. */
-const sharedMs = 5_000;
+const cacheMs = 5_000;
 /**
  * For this long after an action, reports are cached only briefly, so that its effect shows soon.
  */
-const movingMs = 30_000;
-const sharedWhileMovingMs = 500;
+const afterActionMs = 30_000;
+const cacheAfterActionMs = 500;
 
-type Shared = { readonly untilMs: number; readonly answer: Promise<ReadResult> };
+type CacheEntry = { readonly untilMs: number; readonly answer: Promise<ReadResult> };
 
 /** A short-lived cache of reports, shared by all viewers of a console. */
 export type Answers<Of extends Record<keyof Of, Report> = PageReports> = {
@@ -21,14 +21,14 @@ export type Answers<Of extends Record<keyof Of, Report> = PageReports> = {
   forget(): void;
 };
 
-/** @param isFree disables the cache; set for an emulator, which bills no reads */
+/** @param areReadsFree disables the cache; set for an emulator, which bills no reads */
 export function createAnswers<Of extends Record<keyof Of, Report>>(
   openReports: () => Promise<ReadResult & { readonly reports: Of }>,
   clock: Pick<Clock, 'monotonicMs'>,
-  isFree: boolean,
+  areReadsFree: boolean,
 ): Answers<Of> {
-  const known = new Map<string, Shared>();
-  let movingUntilMs = Number.NEGATIVE_INFINITY;
+  const known = new Map<string, CacheEntry>();
+  let afterActionUntilMs = Number.NEGATIVE_INFINITY;
 
   /**
    * Returns a report from the cache, or else reads the report. A cached report costs nothing but
@@ -45,8 +45,8 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
     for (const [key, { untilMs }] of known) if (untilMs <= nowMs) known.delete(key);
     const there = known.get(asked);
     const answer = (there?.answer as Promise<A> | undefined) ?? ask();
-    if (!there && !isFree) {
-      const forMs = nowMs < movingUntilMs ? sharedWhileMovingMs : sharedMs;
+    if (!there && !areReadsFree) {
+      const forMs = nowMs < afterActionUntilMs ? cacheAfterActionMs : cacheMs;
       known.set(asked, { untilMs: nowMs + forMs, answer });
       // A failure is not cached, because the store may be available again for the next viewer.
       answer.catch(() => known.delete(asked));
@@ -70,7 +70,7 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
     },
     forget() {
       known.clear();
-      movingUntilMs = clock.monotonicMs() + movingMs;
+      afterActionUntilMs = clock.monotonicMs() + afterActionMs;
     },
   };
 }

@@ -25,7 +25,7 @@ export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): R
     const projects = projectsOf(emulator);
     const preferred = process.env.GOOGLE_CLOUD_PROJECT?.trim() || defaultProject;
     const project =
-      nameIn(named) ?? (projects.includes(preferred) ? preferred : (projects[0] ?? preferred));
+      projectIdIn(named) ?? (projects.includes(preferred) ? preferred : (projects[0] ?? preferred));
     const [database, known] = [databasesOf(emulator).get(project), consoles.get(project)];
     const environment = { ...process.env, GOOGLE_CLOUD_PROJECT: project };
     const listener =
@@ -41,7 +41,7 @@ export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): R
 }
 
 /** The project id in a URL segment, or `undefined` if the segment is not a valid project id. */
-function nameIn(segment = ''): string | undefined {
+function projectIdIn(segment = ''): string | undefined {
   const name = segment.replace(/%3a/i, ':');
   return /^[\w.:-]+$/.test(name) ? name : undefined;
 }

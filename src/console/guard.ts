@@ -9,7 +9,7 @@ export type Access = 'none' | 'read' | 'act' | readonly string[];
 /** A console user and their permissions. `name` is logged with each action. */
 export type Caller = { readonly access: Access; readonly name?: string | undefined };
 
-type Asked = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
+type RequestHead = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
 
 /**
  * Returns why a request is refused, regardless of the user. Returns `undefined` for a request from
@@ -22,12 +22,12 @@ type Asked = { readonly method?: string | undefined; readonly headers: IncomingH
  * @param hosts the allowed host names in lower case, in addition to loopback names
  */
 export function refusalOf(
-  { method = 'GET', headers }: Asked,
+  { method = 'GET', headers }: RequestHead,
   hosts: readonly string[],
 ): string | undefined {
   const { host = '', origin, 'sec-fetch-site': site, 'sec-fetch-mode': mode } = headers;
   if (!isOwnHost(host, hosts))
-    return `the host "${nameIn(host)}" is not allowed; allow it with --allow-host, or with the hosts option of consoleHandler`;
+    return `the host "${hostNameOf(host)}" is not allowed; allow it with --allow-host, or with the hosts option of consoleHandler`;
   if (method === 'GET' || method === 'HEAD') {
     const isOfOtherPage = site === 'cross-site' || site === 'same-site';
     return isOfOtherPage && mode !== 'navigate'
@@ -45,11 +45,11 @@ export function refusalOf(
 
 const loopback = ['localhost', '127.0.0.1', '[::1]'];
 
-const nameIn = (host: string): string => host.toLowerCase().replace(/:\d+$/, '');
+const hostNameOf = (host: string): string => host.toLowerCase().replace(/:\d+$/, '');
 
 /** Whether a `Host` header names loopback or one of `hosts`. */
 export const isOwnHost = (host: string | undefined, hosts: readonly string[]): boolean =>
-  [...loopback, ...hosts].includes(nameIn(host ?? ''));
+  [...loopback, ...hosts].includes(hostNameOf(host ?? ''));
 
 const hostOf = (origin: string): string | undefined => URL.parse(origin)?.host;
 

@@ -29,7 +29,7 @@ export type HandlerParts = {
   readonly redact?: ((body: Body) => Body) | undefined;
 };
 
-const plain = (status: number, text: string, headers = {}): Reply => ({
+const textReply = (status: number, text: string, headers = {}): Reply => ({
   status,
   body: `${text}\n`,
   headers,
@@ -115,11 +115,11 @@ export function createHandler({
     const { method = 'GET', url = '/', originalUrl = url } = request;
     const [path = '', search = ''] = url.replace(/^\//, '').split(/\?(.*)/s);
     // A health check may use any host name, and needs no login.
-    if (path === 'health') return plain(200, 'Ok');
+    if (path === 'health') return textReply(200, 'Ok');
     if (!['GET', 'HEAD', 'POST'].includes(method))
-      return plain(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
+      return textReply(405, 'Only GET, HEAD and POST are allowed.', { allow: 'GET, HEAD, POST' });
     const sent = method === 'POST' ? await formOf(request) : undefined;
-    if (sent && 'status' in sent) return plain(sent.status, sent.text);
+    if (sent && 'status' in sent) return textReply(sent.status, sent.text);
     const form = sent && decodedFields(sent);
     const foreign = refusalOf(request, names);
     const caller: Caller = foreign === undefined ? await callerOf(request) : { access: 'none' };
@@ -130,7 +130,7 @@ export function createHandler({
           ? 'You have no access to this console.'
           : 'You have no permission for this action.');
       if (form) noted(log, caller, form, { kind: 'refused', text });
-      return plain(403, text);
+      return textReply(403, text);
     }
     if (Object.hasOwn(assets, path))
       return { status: 200, ...assets[path], headers: { 'cache-control': 'no-cache' } };
@@ -160,7 +160,7 @@ export function createHandler({
       (reply) => send(request, response, reply),
       (error: unknown) => {
         log.error(failureOf(error), 'console: a request failed');
-        send(request, response, plain(503, textOf(error)));
+        send(request, response, textReply(503, textOf(error)));
       },
     );
   };
@@ -197,7 +197,7 @@ function send(
 }
 
 /** The size limit of a posted form. The console's own forms are far smaller. */
-const formBytes = 64 * 1024;
+const maxFormBytes = 64 * 1024;
 
 async function formOf(request: IncomingMessage): Promise<URLSearchParams | BodyRefusal> {
   const { body } = request as { readonly body?: unknown };
@@ -208,6 +208,6 @@ async function formOf(request: IncomingMessage): Promise<URLSearchParams | BodyR
     return new URLSearchParams(Object.fromEntries(fields));
   }
   const upload = { chunks: request, length: request.headers['content-length'] };
-  const bytes = await readUpload(upload, formBytes);
+  const bytes = await readUpload(upload, maxFormBytes);
   return 'status' in bytes ? bytes : new URLSearchParams(bytes.toString());
 }

@@ -1,11 +1,11 @@
 /** A queue's maximum dispatches per second (`docs/internals/facts.md` C.5). */
 const queuePerSecond = 500;
 /** The planned load of a queue. Hashing spreads tasks unevenly, and bursts need headroom. */
-const usedShare = 0.8;
+const targetUtilization = 0.8;
 
 /** The number of queues needed to dispatch `perSecond` messages per second. */
 export const queuesFor = (perSecond: number): number =>
-  Math.max(1, Math.ceil(perSecond / (queuePerSecond * usedShare)));
+  Math.max(1, Math.ceil(perSecond / (queuePerSecond * targetUtilization)));
 
 export type QueuePlan = {
   readonly perSecond: number;

@@ -87,7 +87,7 @@ const same = (part: 'href' | 'origin' | 'pathname') => (flag: RouteFlag, earlier
   new URL(flag.url)[part] === new URL(earlier.url)[part];
 
 /** Tests that match a `--route` flag to an earlier route of its topic, the strictest test first. */
-const likenesses: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
+const routeMatchers: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
   same('href'),
   (...pair) => same('origin')(...pair) && same('pathname')(...pair),
   same('origin'),
@@ -103,7 +103,7 @@ const likenesses: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
 export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[]): Route[] {
   const names = new Map<RouteFlag, string>();
   const left = new Set(earlier.toSorted((a, b) => Number(b.isActive) - Number(a.isActive)));
-  for (const isLike of likenesses)
+  for (const isLike of routeMatchers)
     for (const flag of flags) {
       const match = [...left].find((route) => route.topic === flag.topic && isLike(flag, route));
       if (!match || names.has(flag)) continue;

@@ -46,13 +46,13 @@ export function diagnose(facts: Facts): Diagnosis {
     redisOf(facts),
   ];
   const { findings, notChecked, notes } = merged(parts);
-  return { findings: once(findings), notChecked, notes };
+  return { findings: withoutDuplicates(findings), notChecked, notes };
 }
 
 type Part = Partial<Diagnosis>;
 
 /** Removes duplicate findings, because two rules may ask for the same change. */
-const once = (findings: readonly Finding[]): Finding[] =>
+const withoutDuplicates = (findings: readonly Finding[]): Finding[] =>
   findings.filter(
     ({ what, command }, index) =>
       findings.findIndex((other) => other.what === what && other.command === command) === index,
@@ -76,7 +76,7 @@ export const settingsOf = ({ settings }: Pick<Facts, 'settings'>): Part => ({
 
 const clientsOf = ({ clients }: Facts): Part => ({
   findings: clients
-    .filter((client) => !fits(client))
+    .filter((client) => !isSupportedVersion(client))
     .map(({ name, installed, range }) => ({
       level: 'warning',
       what: `package ${name}`,
@@ -98,7 +98,7 @@ function isBefore(one: string, other: string): boolean {
  * Whether the installed version satisfies a range. Supports `^`, `>=` with an optional `<`, and
  * `||`. A bare version is treated like `^`: later versions with the same major number match.
  */
-const fits = ({ installed, range }: Client): boolean =>
+const isSupportedVersion = ({ installed, range }: Client): boolean =>
   range.split('||').some((part) => {
     const [least = '', below] = part.split('<');
     if (isBefore(installed, least)) return false;
@@ -191,7 +191,7 @@ const shortOf = (name: string): string => shortName(name);
 const deletedTopic = '_deleted-topic_';
 
 const subscriptionsOf = (facts: Facts): Part =>
-  usableSubscriptionsOf(facts, (name, found) => unfitting(facts, name, found));
+  usableSubscriptionsOf(facts, (name, found) => mismatchFindings(facts, name, found));
 
 /** @param check returns the findings of a subscription that exists and has a topic */
 export function usableSubscriptionsOf(
@@ -226,7 +226,7 @@ export function usableSubscriptionsOf(
  * Checks a subscription's deadlines, retention, dead-letter policy and ordering, with the rules
  * that consumers apply when they start.
  */
-function unfitting(
+function mismatchFindings(
   { consuming, subscriptions, place }: Facts,
   name: string,
   found: FoundSubscription,
@@ -273,7 +273,7 @@ export function changeFor(
  * Reports dead-letter subscriptions as not checked. Without the database their messages cannot be
  * imported, and only `redrive` can list them.
  */
-function unpulled(topics: Facts['topics']): Unchecked[] {
+function uncheckedDeadLetters(topics: Facts['topics']): Unchecked[] {
   const boxes = topics.flatMap(({ isForLetters, subscriptions }) =>
     isForLetters && 'value' in subscriptions ? (subscriptions.value ?? []) : [],
   );
@@ -301,7 +301,7 @@ function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts
       ['outbox', 'streams', 'delayed messages', 'handlers', 'dead letters'],
       attention.unchecked,
     );
-    return { notChecked: [...absent, ...stored, ...unpulled(topics)] };
+    return { notChecked: [...absent, ...stored, ...uncheckedDeadLetters(topics)] };
   }
   const { findings, notChecked, notes } = decideAttention(attention.value, shellOf(place));
   // Omit findings about messages held for another project. Such messages become overdue, but the

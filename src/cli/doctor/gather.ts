@@ -52,9 +52,9 @@ const mostEntries = 50;
  * How far ahead to look for outbox entries. A relay postpones an entry that it cannot publish by
  * five minutes at most.
  */
-const restMs = 600_000;
+const outboxLookAheadMs = 600_000;
 /** Multiplies the timeout of the diagnosis, which makes many requests in sequence. */
-const requestsInTurn = 12;
+const diagnosisTimeoutFactor = 12;
 
 /** Queries the services concurrently, and changes nothing. */
 export async function gatherFacts({
@@ -138,7 +138,7 @@ export async function gatherFacts({
       hasDatabase && !without.outbox ? told(place, () => outboxTopicsOf(runtime)) : unread,
       hasDatabase
         ? told(
-            { ...place, timeoutMs: place.timeoutMs * requestsInTurn },
+            { ...place, timeoutMs: place.timeoutMs * diagnosisTimeoutFactor },
             () => operator.attention(narrowing),
             [],
             'datastore.viewer',
@@ -356,9 +356,9 @@ function neededTopics(
 
 async function outboxTopicsOf({ store }: OpenRuntime): Promise<readonly string[]> {
   const queries = (await store()).inspect.begin();
-  return (await queries.dueEntries((await queries.fetchNowMs()) + restMs, mostEntries)).rows.map(
-    ({ topic }) => topic,
-  );
+  return (
+    await queries.dueEntries((await queries.fetchNowMs()) + outboxLookAheadMs, mostEntries)
+  ).rows.map(({ topic }) => topic);
 }
 
 async function tasksReachOf(

@@ -25,7 +25,7 @@ export function soundSettings(given: Environment) {
       try {
         return read(environment);
       } catch (error) {
-        const name = blamedIn(textOf(error));
+        const name = invalidVariableIn(textOf(error));
         if (errorCodeOf(error) !== 'INVALID_SETTINGS' || environment[name] === undefined)
           throw error;
         wrong.push({ name, why: textOf(error) });
@@ -47,5 +47,5 @@ export function soundSettings(given: Environment) {
  * The variable that a validation error is about. If variable A needs a missing variable B, this is
  * A.
  */
-const blamedIn = (refusal: string): string =>
+const invalidVariableIn = (refusal: string): string =>
   /^\w+ is not set; (\w+)=/.exec(refusal)?.[1] ?? /^\w+/.exec(refusal)?.[0] ?? '';

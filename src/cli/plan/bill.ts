@@ -28,10 +28,10 @@ const monthHours = monthSeconds / 3_600;
 /** Cloud Tasks bills one operation for each chunk of this size in a task. */
 const taskChunkBytes = 32_000;
 /**
- * App Engine bills an instance for `lingerSeconds` after its last request. A function is billed in
- * steps of `billedStepMs`.
+ * App Engine bills an instance for `idleBilledSeconds` after its last request. A function is billed
+ * in steps of `billedStepMs`.
  */
-const lingerSeconds = 900;
+const idleBilledSeconds = 900;
 const billedStepMs = 100;
 /** Memorystore's capacity tiers, with their minimum sizes in GiB. */
 const cacheTiers = [
@@ -55,7 +55,7 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
   );
   const releases = way.delay === 'handler-less' ? 0 : monthly('dispatches') / monthSeconds;
   const releaseInstances = Math.max(
-    busyShare(releases * lingerSeconds),
+    busyShare(releases * idleBilledSeconds),
     releases / deployed.releasesPerSecond,
   );
   return [

@@ -68,8 +68,8 @@ export function needOf(
 ): { readonly way: Way; readonly load: Load } {
   const values = {
     ...given,
-    order: switched(given, 'order', ['streams', 'early', 'together']),
-    delay: switched(given, 'delay', ['delay-mode', 'queues']),
+    order: featureValueOf(given, 'order', ['streams', 'early', 'together']),
+    delay: featureValueOf(given, 'delay', ['delay-mode', 'queues']),
   };
   // Accept a mode as the value, as in `--delay handler-less`, by analogy with `--order direct`.
   if (delays.some((mode) => mode === plain(values.delay ?? '')))
@@ -149,7 +149,7 @@ export function needOf(
  * The value of `--order` or `--delay`; `undefined` if the feature is off. Any flag in `details`
  * switches the feature on.
  */
-function switched(
+function featureValueOf(
   values: Values,
   flag: 'order' | 'delay',
   details: readonly (keyof Values)[],

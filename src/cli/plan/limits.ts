@@ -25,7 +25,7 @@ const nearShare = 0.8;
 /** Firestore's limit of writes per second to an index on increasing values, such as timestamps. */
 const growingIndexWrites = 500;
 /** The number of units of capacity `each` that carry the load `used` with headroom. */
-const enough = (used: number, each: number): number => Math.ceil(used / each / nearShare);
+const unitsNeeded = (used: number, each: number): number => Math.ceil(used / each / nearShare);
 
 function limitOf(limit: string, kind: Kind, used: number, most: number, remedy: string): Limit {
   return {
@@ -54,7 +54,7 @@ export function limitsOf(way: Way, load: Load, usage: Usage): Limit[] {
       'adjustable',
       pushes,
       deployed.concurrency * deployed.instances,
-      `set functions.max_instances to ${enough(pushes, deployed.concurrency)}`,
+      `set functions.max_instances to ${unitsNeeded(pushes, deployed.concurrency)}`,
     ),
     way.via === 'functions'
       ? limitOf('MB a second pushed', 'adjustable', megabytes, 40, quota)
@@ -89,7 +89,7 @@ function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
       'guideline',
       used,
       most,
-      `spread the messages over ${enough(used, most)} ${over}`,
+      `spread the messages over ${unitsNeeded(used, most)} ${over}`,
     );
   const prefixes = 'values of COLLECTION_PREFIX';
   // The bill assumes that early messages of `connect` wait in the process. They are still parked
@@ -135,14 +135,14 @@ function ofStreams({ order }: Way, load: Load, usage: Usage): Limit[] {
       'guideline',
       writes / load.streams,
       1,
-      `spread the messages over ${enough(writes, 1)} streams (--streams), or test this load`,
+      `spread the messages over ${unitsNeeded(writes, 1)} streams (--streams), or test this load`,
     ),
     limitOf(
       'messages a second of one stream',
       'adjustable',
       load.perSecond / load.streams,
       inTurn,
-      `they run one at a time: use ${enough(load.perSecond, inTurn)} streams (--streams), or a faster handler (--handling)`,
+      `they run one at a time: use ${unitsNeeded(load.perSecond, inTurn)} streams (--streams), or a faster handler (--handling)`,
     ),
     order !== 'direct'
       ? limitOf(
@@ -181,7 +181,7 @@ function ofDelays({ delay }: Way, load: Load, usage: Usage): Limit[] {
         'adjustable',
         dispatches,
         releasesPerSecond * releaseInstances,
-        `set app_engine.max_instances to ${enough(dispatches, releasesPerSecond)}`,
+        `set app_engine.max_instances to ${unitsNeeded(dispatches, releasesPerSecond)}`,
       ),
     ];
   const remedy = 'use the release service (--delay-mode ledger)';

@@ -61,9 +61,9 @@ const leastBilledBytes = 1_000;
 /** How long the release service keeps the dedup record of a message that has no ledger entry. */
 const releaseKeepMs = 32 * dayMs;
 /** The share of Redis memory in use at which Terraform's alert fires. */
-const cacheFill = 0.8;
+const cacheAlertShare = 0.8;
 /** A publisher treats a stream as idle after this time without a message. */
-const restSeconds = 10;
+const streamIdleSeconds = 10;
 const gib = 2 ** 30;
 
 export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usage {
@@ -73,7 +73,8 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     way.order ? weighted([1, countsOf(table, prompt, arrival)], [-1, single]) : {};
   // The share of messages after which their stream becomes idle, assuming random arrivals.
   const loneShare =
-    (1 - load.early - load.together) * Math.exp((-load.perSecond / load.streams) * restSeconds);
+    (1 - load.early - load.together) *
+    Math.exp((-load.perSecond / load.streams) * streamIdleSeconds);
   const handling = weighted(
     [1, single],
     [load.duplicates, countsOf(table, prompt, 'redelivered')],
@@ -115,7 +116,7 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     messageBytes: Math.max(load.bytes + envelopeBytes, leastBilledBytes),
     taskBytes,
     storedGib: (perMs * byteMs) / gib,
-    cacheGib: (perMs * total(counts, 'redisBytes') * load.keepMs) / gib / cacheFill,
+    cacheGib: (perMs * total(counts, 'redisBytes') * load.keepMs) / gib / cacheAlertShare,
     pushes: functions.map((stage) => total(stage, 'deliveries') * load.perSecond),
   };
 }

@@ -22,7 +22,7 @@ const tooLate = 'Too late: the message has just been published or cancelled.';
  * Changes the delayed message that the page showed, but not a newer message with the same id.
  * `change` writes only if the generation is unchanged.
  */
-async function changed(
+async function changeIfCurrent(
   view: View,
   form: URLSearchParams,
   change: (current: Delayed) => Promise<ActionResult>,
@@ -51,7 +51,7 @@ async function changed(
 }
 
 const cancel: Action = (view, form) =>
-  changed(view, form, async ({ id, key, generation }) => {
+  changeIfCurrent(view, form, async ({ id, key, generation }) => {
     const { outcome } = await view.delays.cancelSeen(id, { generation });
     if (outcome !== 'cancelled')
       return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
@@ -64,7 +64,7 @@ const cancel: Action = (view, form) =>
   });
 
 const reschedule = oncePerForm((view, form) =>
-  changed(view, form, async (current) => {
+  changeIfCurrent(view, form, async (current) => {
     const { id, key, generation } = current;
     const at = form.get('at') ?? '';
     const refusal =

@@ -105,7 +105,7 @@ async function lateness(view: View): Promise<Html | false> {
 }
 
 /** Each bar's count stops here, so that the chart and the list fit into a page's read budget. */
-const mostInBar = 2_000;
+const maxCountPerBar = 2_000;
 
 /**
  * The chart of due times. Counting costs up to 240 reads, so the chart is shown at once only on an
@@ -113,7 +113,7 @@ const mostInBar = 2_000;
  */
 const dueTimes = async (view: View): Promise<Html> =>
   view.place.kind === 'emulator'
-    ? timeLine(await view.read('dueTimes', mostInBar))
+    ? timeLine(await view.read('dueTimes', maxCountPerBar))
     : html`<div class="buttons">${form({ action: 'delayed.times', label: 'Chart by due time', fields: {} }, 'quiet')}</div>`;
 
 const barWidth = 50;

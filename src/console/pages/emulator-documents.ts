@@ -22,27 +22,27 @@ const page: Page = async (view, query) => {
       firestore.collection(path, { after: query.get('after') ?? undefined, limit: perPage }),
     );
     const documents = ids.map((id) => `${path}/${id}`);
-    return html`<h1>${named(below(path))}</h1>${list(view, documents)}${pager('emulator-documents', query, ids.length < perPage ? undefined : ids.at(-1))}`;
+    return html`<h1>${named(relativePath(path))}</h1>${list(view, documents)}${pager('emulator-documents', query, ids.length < perPage ? undefined : ids.at(-1))}`;
   } catch (error) {
     return html`<h1>Documents</h1><p class="notice">${textOf(error)}</p>`;
   }
 };
 
 /** A path without its project and database. */
-const below = (path: string) => path.replace(/^.*?\/documents\//, '');
+const relativePath = (path: string) => path.replace(/^.*?\/documents\//, '');
 
 function list(view: View, paths: readonly string[]): Html {
   if (paths.length === 0) return html`<p class="hint">No documents.</p>`;
   const { project, database } = view.place;
   const own = `projects/${project}/databases/${database}/documents/`;
-  return html`<ul>${paths.map((path) => html`<li>${linkTo('emulator-documents', { path }, html`<bdi class="id">${path.startsWith(own) ? below(path) : path}</bdi>`)}</li>`)}</ul>`;
+  return html`<ul>${paths.map((path) => html`<li>${linkTo('emulator-documents', { path }, html`<bdi class="id">${path.startsWith(own) ? relativePath(path) : path}</bdi>`)}</li>`)}</ul>`;
 }
 
 function documentOf(view: View, path: string): Html {
   const { firestore } = emulatorOf(view);
   const collections = firestore.collections(path);
   return html`
-<h1>${named(below(path))}</h1>
+<h1>${named(relativePath(path))}</h1>
 ${firestore.document(path) === undefined && html`<p class="hint">This document does not exist.</p>`}
 ${view.showsPayloads && form({ action: 'emulator.document', label: 'Show fields', fields: { path } }, 'quiet')}
 ${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`}`;

@@ -34,13 +34,13 @@ ${facts([
 }
 
 /** Error codes that mean that nothing was published. The error message says what to fix. */
-const harmless: readonly unknown[] = ['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'];
+const unpublishedCodes: readonly unknown[] = ['MALFORMED_MESSAGE', 'MESSAGE_TOO_LARGE', 'REFUSED'];
 
 export const publish = oncePerForm(async (view, form) => {
   try {
     return await published(view, form);
   } catch (error) {
-    if (!harmless.includes(errorCodeOf(error))) throw error;
+    if (!unpublishedCodes.includes(errorCodeOf(error))) throw error;
     return { kind: 'refused', text: textOf(error) };
   }
 });

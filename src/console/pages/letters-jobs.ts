@@ -11,7 +11,7 @@ export type Job<Progress> = { isRunning: boolean; progress: Progress; error?: st
 
 const mostKept = 100;
 /** How long a request waits for its job, so that a short job is over when its page appears. */
-const patienceMs = 1_500;
+const initialWaitMs = 1_500;
 
 /** Tracks the jobs of one kind, separately for each console. */
 export function createJobs<Progress>(subject = 'dead letters') {
@@ -46,7 +46,7 @@ export function createJobs<Progress>(subject = 'dead letters') {
         .finally(() => {
           job.isRunning = false;
         });
-      await waitAtMost(view.system.clock, patienceMs, ended);
+      await waitAtMost(view.system.clock, initialWaitMs, ended);
       return true;
     },
   };

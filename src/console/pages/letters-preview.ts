@@ -38,7 +38,7 @@ const [waitMs, waitAgainMs] = [2_000, 10_000];
  * Wraps a subscription so that a search ends after `pulls` pulls, or once all `ids` have arrived.
  * With `ids`, the wrapper returns only those dead letters, and nacks the others at the end.
  */
-function searched(
+function withSearchLimit(
   letters: DeadLetterSubscription,
   pulls: number,
   ids: readonly string[] = [],
@@ -76,7 +76,7 @@ export const fetchLetters: Action = async (view, form) => {
   const topics = view.operator.deadLetterTopics;
   const subscription = subscriptionIn(form);
   const setup = await topics.checkReadable(subscription);
-  const pulled = searched(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
+  const pulled = withSearchLimit(deadLetterSubscription(view.pubsub, subscription, { waitMs }), 1);
   const deadLetters = await topics.withStored(pulled);
   const found: DeadLetterInfo[] = [];
   await topics.scan({ deadLetters, messageIds: new Set(), limit: lettersAtOnce }, (info) =>
@@ -151,7 +151,7 @@ export const redriveLetters =
       : withCheckedOperator;
     const counts = await open(view, ({ deadLetterTopics }) =>
       deadLetterTopics.redrive({
-        deadLetters: searched(
+        deadLetters: withSearchLimit(
           deadLetterSubscription(view.pubsub, subscription, { waitMs: waitAgainMs }),
           mostPulls,
           ids,

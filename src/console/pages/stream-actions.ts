@@ -24,18 +24,18 @@ export type Shown = {
  * operator has already done the action. `moved`: the stream has changed, so the action would have a
  * different effect. `held`: a running handler prevents the action.
  */
-type Standing = 'as shown' | 'over' | 'moved' | 'held';
+type ActionValidity = 'as shown' | 'over' | 'moved' | 'held';
 
-type Now = {
+type StreamState = {
   readonly cursor: Cursor;
   readonly isSameVersion: boolean;
   /** Whether another operator command briefly holds the stream's lease. */
-  readonly isOfCommand: boolean;
+  readonly isHeldByCommand: boolean;
   readonly isRunning: boolean;
 };
 
 type Plan = {
-  readonly standing: (now: Now, shown: Shown) => Standing;
+  readonly standing: (now: StreamState, shown: Shown) => ActionValidity;
   readonly run: (commands: FifoCommands, shown: Shown) => Promise<CommandOutcome>;
   /** The text that reports the action's success. */
   readonly told: (shown: Shown) => string;
@@ -44,11 +44,12 @@ type Plan = {
 export const noTakeOver =
   'A live process keeps its message, so no other process can run it. If its handler is hung, restart that process: the message is then redelivered.';
 
-const isPast = ({ cursor: { epoch, last } }: Now, shown: Shown): boolean =>
+const isPast = ({ cursor: { epoch, last } }: StreamState, shown: Shown): boolean =>
   epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
-const unlessMoved = ({ isSameVersion }: Now): Standing => (isSameVersion ? 'as shown' : 'moved');
+const unlessMoved = ({ isSameVersion }: StreamState): ActionValidity =>
+  isSameVersion ? 'as shown' : 'moved';
 /** Whether the stream is diverted, starting at the sequence number that the form names. */
-const isDivertedAt = ({ cursor: { blocked } }: Now, { number }: Shown) =>
+const isDivertedAt = ({ cursor: { blocked } }: StreamState, { number }: Shown) =>
   blocked?.lane !== undefined && blocked.seq === number;
 
 const plans: Readonly<Record<string, Plan>> = {
@@ -125,7 +126,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
   const readCursor = () => view.operator.streams.cursor({ consumer, stream });
   for (let tries = 1; ; tries++) {
     const current = await readCursor();
-    const now = nowOf(current, shown);
+    const now = streamStateOf(current, shown);
     const about = { consumer, stream, number, before: placeOf(now.cursor) };
     const standing = plan.standing(now, shown);
     if (standing === 'over')
@@ -133,7 +134,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
     if (standing === 'held')
       return { kind: 'refused', text: `Nothing was changed. ${noTakeOver}`, about };
     const isLastTry = tries === mostTries;
-    if (!now.isOfCommand || isLastTry) {
+    if (!now.isHeldByCommand || isLastTry) {
       const moved = 'the stream has changed since the page was loaded';
       if (standing === 'moved')
         return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
@@ -190,16 +191,19 @@ async function run(
   return { outcome, isSent };
 }
 
-function nowOf(current: Stored<Cursor> | undefined, { stream, version }: Shown): Now {
+function streamStateOf(
+  current: Stored<Cursor> | undefined,
+  { stream, version }: Shown,
+): StreamState {
   const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
   const isHeld = streamLeaseRemainingMs(current) > 0;
   // A sweep also holds a stream with `by` at 0, but only a command leaves `started` at 0.
-  const isOfCommand = isHeld && cursor.by === 0 && cursor.started === 0;
+  const isHeldByCommand = isHeld && cursor.by === 0 && cursor.started === 0;
   return {
     cursor,
     isSameVersion: (current?.version ?? '') === version,
-    isOfCommand,
-    isRunning: isHeld && !isOfCommand,
+    isHeldByCommand,
+    isRunning: isHeld && !isHeldByCommand,
   };
 }
 
@@ -210,7 +214,7 @@ const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'bloc
   ...(blocked && { blocked: blocked.seq }),
 });
 
-function placeText({ cursor: { last, blocked }, isRunning }: Now): string {
+function placeText({ cursor: { last, blocked }, isRunning }: StreamState): string {
   if (isRunning) return `Sequence number ${last + 1} is running.`;
   return blocked && blocked.lane === undefined
     ? `The stream is blocked at sequence number ${blocked.seq}.`

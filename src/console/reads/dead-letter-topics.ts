@@ -15,7 +15,7 @@ type Checking = {
  * How long a topic check is cached. On Google Cloud a check takes a second, and briefly holds the
  * dead letters that it pulls.
  */
-const sharedMs = 30_000;
+const cacheMs = 30_000;
 const checks = new WeakMap<
   object,
   { readonly untilMs: number; readonly answer: Promise<readonly TopicCheck[]> }
@@ -37,7 +37,7 @@ export function readTopicChecks(
   const [known, nowMs] = [checks.get(operator), system.clock.monotonicMs()];
   if (known && known.untilMs > nowMs) return known.answer;
   const answer = operator.deadLetterTopics.check(undefined, registry);
-  if (place.kind === 'project') checks.set(operator, { untilMs: nowMs + sharedMs, answer });
+  if (place.kind === 'project') checks.set(operator, { untilMs: nowMs + cacheMs, answer });
   return answer;
 }
 
