@@ -1,6 +1,6 @@
 import pg from 'pg';
 import { onTestFinished } from 'vitest';
-import { system } from '../../../../src/shared/core/time.ts';
+import { system, untilClose } from '../../../../src/shared/core/time.ts';
 import { renewEveryMs } from '../../../../src/shared/dedup/decide-deferral.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { overrideSystemClock } from '../../../support/time/patient-system.ts';
@@ -13,8 +13,11 @@ export function stopRenewals(): void {
   const { clock } = system;
   const nowMs = clock.monotonicMs();
   let { after } = clock;
-  const unlessRenewal: typeof after = (delayMs, ...rest) =>
-    Math.abs(delayMs - renewEveryMs) < 0.001 ? () => {} : after(delayMs, ...rest);
+  // The delay of a nack can have the same length, but does not last until the close.
+  const unlessRenewal: typeof after = (delayMs, run, options) =>
+    options === untilClose && Math.abs(delayMs - renewEveryMs) < 0.001
+      ? () => {}
+      : after(delayMs, run, options);
   const restore = overrideSystemClock({ monotonicMs: () => nowMs });
   // Each connection of a test replaces this method, to stretch its timeouts.
   Object.defineProperty(clock, 'after', {
