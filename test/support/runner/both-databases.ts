@@ -13,7 +13,7 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/console/e2e/size.release.test.ts': "It counts billed reads, in the emulator's own console",
   'test/terraform/roles.release.test.ts':
     'It is about the roles that Terraform grants on Firestore',
-  'test/operations/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
+  'test/operator/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
   'test/outbox/integration/compact-streams.long.test.ts':
     'Only Firestore keeps messages in counters',
 };
@@ -38,10 +38,10 @@ export const storeDependent: readonly string[] = [
   'test/console/integration/size.long.test.ts',
   'test/console/integration/stream.release.test.ts',
   'test/failures/integration/dead-letter-groups.long.test.ts',
-  'test/operations/integration/overview.release.test.ts',
-  'test/operations/integration/registry.release.test.ts',
-  'test/operations/integration/stats-size.release.test.ts',
-  'test/operations/integration/waiting-states.long.test.ts',
+  'test/operator/integration/overview.release.test.ts',
+  'test/operator/integration/registry.release.test.ts',
+  'test/operator/integration/stats-size.release.test.ts',
+  'test/operator/integration/waiting-states.long.test.ts',
   'test/emulator/integration/console-delayed.release.test.ts',
   // Retries, release targets, forwarded streams, replays, retention and erasure.
   'test/failures/integration/retries.release.test.ts',
@@ -50,7 +50,7 @@ export const storeDependent: readonly string[] = [
   'test/fifo/integration/forwarded-order.test.ts',
   'test/fifo/integration/subscription-recovery.release.test.ts',
   'test/fifo/integration/retention.release.test.ts',
-  'test/operations/integration/erase.long.test.ts',
+  'test/operator/integration/erase.long.test.ts',
   // Parked messages above a megabyte.
   'test/deployables/e2e/large-messages.release.test.ts',
   // Transactions and their commits.
@@ -66,11 +66,11 @@ export const storeDependent: readonly string[] = [
   'test/cli/integration/writing-commands.release.test.ts',
   'test/cli/e2e/doctor-live-steps.release.test.ts',
   'test/cli/e2e/console.release.test.ts',
-  'test/operations/e2e/consumer-remove.release.test.ts',
-  'test/operations/e2e/copies.release.test.ts',
-  'test/operations/e2e/erase.release.test.ts',
-  'test/operations/e2e/removed-messages.release.test.ts',
-  'test/operations/e2e/other-databases.release.test.ts',
+  'test/operator/e2e/consumer-remove.release.test.ts',
+  'test/operator/e2e/copies.release.test.ts',
+  'test/operator/e2e/erase.release.test.ts',
+  'test/operator/e2e/removed-messages.release.test.ts',
+  'test/operator/e2e/other-databases.release.test.ts',
 ];
 
 /**
