@@ -1,6 +1,6 @@
 import type { Obstacle } from '../operator/erase/decide-retired.ts';
 import type { EraseTarget } from '../operator/erase/decide-selection.ts';
-import { hasRecords, type Place, places, type Removal } from '../operator/erase/pass.ts';
+import { hasRecords, places, type RecordLocation, type Removal } from '../operator/erase/pass.ts';
 import type { Removals } from '../operator/erase/run-erase.ts';
 import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
@@ -19,7 +19,7 @@ type Context = Readonly<Record<'print' | 'say', (text: string) => void>> & {
   readonly environment: Environment;
 };
 
-const labels: Readonly<Record<Place, string>> = {
+const labels: Readonly<Record<RecordLocation, string>> = {
   outbox: 'outbox entries',
   delays: 'delayed messages and schedules',
   parked: 'parked messages',

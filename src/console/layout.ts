@@ -1,7 +1,7 @@
 import type { Badges } from '../operator/reports/badges.ts';
 import { type Html, html, link } from './view/html.ts';
 import { instant, plural, shortCount } from './view/parts.ts';
-import type { ActionResult, Badge, Cost, Place, Section, View } from './view/view.ts';
+import type { ActionResult, Badge, Cost, DataLocation, Section, View } from './view/view.ts';
 
 export type Frame = {
   readonly view: View;
@@ -75,7 +75,7 @@ const unusedFirestore = html`<p class="notice">This console reads Firestore, whe
  */
 const scriptEnd = html`<${'/script'}>`;
 
-function bar({ kind, project, database, prefix }: Place): Html {
+function bar({ kind, project, database, prefix }: DataLocation): Html {
   const names = [project, database === '(default)' ? '' : database, prefix && `${prefix}…`].filter(
     (name) => name !== '',
   );

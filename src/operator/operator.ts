@@ -50,7 +50,7 @@ import { listBlocked } from './diagnosis/read-blocked.ts';
 import { isOutdatedLetter } from './diagnosis/read-handled.ts';
 import { sourcesOf } from './diagnosis/runtime-sources.ts';
 import { queueMismatch } from './diagnosis/stored-delays.ts';
-import type { Place } from './erase/pass.ts';
+import type { RecordLocation } from './erase/pass.ts';
 import { openRemovals, type Removals } from './erase/run-erase.ts';
 import type { NameKind } from './names/decide-consumers.ts';
 import { findConsumer, findConsumers } from './names/find-consumer.ts';
@@ -118,7 +118,7 @@ export interface Operator {
   /** The stored message or result that a row of a report names. */
   body(name: string): Promise<Body | undefined>;
   /** Begins `erase` or `consumer remove`. */
-  removals(onProgress?: (place: Place, read: number) => void): Promise<Removals>;
+  removals(onProgress?: (place: RecordLocation, read: number) => void): Promise<Removals>;
 
   readonly names: {
     /** The consumers that a name stands for, the latest first; none if it is unknown. */

@@ -6,17 +6,17 @@ import { isDisabledApi, textWithGrant } from '../../shared/core/grants.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system, withTimeout } from '../../shared/core/time.ts';
-import type { Place, PostgresPlace, Reach, ServiceName, Told } from './facts.ts';
+import type { DeploymentLocation, PostgresLocation, Reach, ServiceName, Told } from './facts.ts';
 
 /** The deployment to query, and the timeout of each call. */
-export type Asking = Place & { readonly timeoutMs: number };
+export type Asking = DeploymentLocation & { readonly timeoutMs: number };
 
 export function placeOf(
   settings: Settings,
   environment: Environment,
   folder: string,
-  postgres?: PostgresPlace,
-): Place {
+  postgres?: PostgresLocation,
+): DeploymentLocation {
   const {
     GOOGLE_CLOUD_PROJECT: projectId,
     FIRESTORE_DATABASE: database,
@@ -101,5 +101,5 @@ export const answers = (reach: Told<Reach>): boolean =>
 /**
  * Shortens a resource name if the resource is in this project, and otherwise keeps the full name.
  */
-export const nameIn = (full: string, { projectId }: Place): string =>
+export const nameIn = (full: string, { projectId }: DeploymentLocation): string =>
   full.startsWith(`projects/${projectId}/`) ? shortName(full) : full;

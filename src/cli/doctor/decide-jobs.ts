@@ -3,7 +3,7 @@ import { gcloudIn, type JobTarget, withoutSecrets } from '../../shared/core/gclo
 import { isDisabledApi } from '../../shared/core/grants.ts';
 import { grpcNames, shortName } from '../../shared/core/names.ts';
 import { cloudRunOf, type PushRoute, showLogOf } from './decide-routes.ts';
-import { type CheckResult, merged, type Place, type Told } from './facts.ts';
+import { type CheckResult, type DeploymentLocation, merged, type Told } from './facts.ts';
 
 /** A Cloud Scheduler job that a push service needs. */
 export type WantedJob = JobTarget & {
@@ -75,7 +75,7 @@ const isLeftOut = (wanted: WantedJob, jobs: readonly Job[]): boolean =>
   wanted.command === 'relay' &&
   jobsFor({ ...wanted, command: 'sweep' }, jobs).some((job) => declaresNoRelay(job.description));
 
-function decideJob(place: Place, wanted: WantedJob, job: Job): CheckResult {
+function decideJob(place: DeploymentLocation, wanted: WantedJob, job: Job): CheckResult {
   const gcloud = gcloudIn(place.projectId);
   const {
     name,
@@ -129,7 +129,7 @@ function decideJob(place: Place, wanted: WantedJob, job: Job): CheckResult {
 }
 
 export function decideJobs(
-  place: Place,
+  place: DeploymentLocation,
   wanted: readonly WantedJob[],
   found: Told<readonly Job[]>,
 ): CheckResult {

@@ -5,9 +5,9 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { httpStatusOf, isSettled, platformRefusalOf, releaseRefusalOf } from './decide-routes.ts';
 import type {
   CheckResult,
+  DeploymentLocation,
   Finding,
   FoundSubscription,
-  Place,
   Subscription,
   Told,
 } from './facts.ts';
@@ -15,7 +15,7 @@ import { fixesFor } from './fixes.ts';
 
 /** The deployment that `doctor --live` checks, and the account that makes the calls. */
 export type Caller = {
-  readonly place: Place;
+  readonly place: DeploymentLocation;
   readonly account: string;
   readonly allowsAll?: boolean;
 };
@@ -76,7 +76,7 @@ export type Policies = {
  * may both publish and ack the message.
  */
 export function decideForwarding(
-  place: Place,
+  place: DeploymentLocation,
   name: string,
   { deadLetterTopic }: FoundSubscription,
   policies: Policies,
@@ -135,7 +135,7 @@ export function decideForwarding(
 
 /** @param expected `PUSH_ACCOUNT` and `PUSH_AUDIENCE`, empty if unset */
 export function decidePush(
-  place: Place,
+  place: DeploymentLocation,
   name: string,
   push: NonNullable<FoundSubscription['push']>,
   expected: { readonly account: string; readonly audience: string },
@@ -184,7 +184,7 @@ export function decidePush(
  * @returns why the topic cannot be used
  */
 export function decideProbeTopic(
-  place: Place,
+  place: DeploymentLocation,
   topic: string,
   subscriptions: readonly string[],
   { name, found }: Subscription,
@@ -237,7 +237,7 @@ const failed = ({ release }: Releasing, why: string, command: string): CheckResu
 });
 
 /** The result if the release service has claimed the message but not published it. */
-function unpublished(place: Place, probe: Releasing, answer: string): CheckResult {
+function unpublished(place: DeploymentLocation, probe: Releasing, answer: string): CheckResult {
   const { release, topic, isOwnTopic } = probe;
   if (isOwnTopic) {
     const why =
@@ -261,7 +261,7 @@ function unpublished(place: Place, probe: Releasing, answer: string): CheckResul
 }
 
 /** The result if the release service has received the task but not claimed the message. */
-function untouched(place: Place, probe: Releasing, behaviour: string): CheckResult {
+function untouched(place: DeploymentLocation, probe: Releasing, behaviour: string): CheckResult {
   if (place.postgres) {
     const why = `${behaviour} without touching the message, which suggests that it reads Firestore, or another database or schema`;
     return failed(
@@ -279,7 +279,7 @@ function untouched(place: Place, probe: Releasing, behaviour: string): CheckResu
  * Explains why the release service ended the task after `DELAY_MAX_ATTEMPTS` and created a later
  * task.
  */
-export const decideGivenUp = (place: Place, probe: Releasing): CheckResult =>
+export const decideGivenUp = (place: DeploymentLocation, probe: Releasing): CheckResult =>
   probe.hasClaimed
     ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
     : untouched(place, probe, 'it gave up');
@@ -297,7 +297,7 @@ export const decideEnded = (probe: Releasing): CheckResult =>
  * the probe's task may still succeed.
  */
 export function decideRelease(
-  place: Place,
+  place: DeploymentLocation,
   task: TaskState,
   probe: Releasing,
 ): CheckResult | undefined {

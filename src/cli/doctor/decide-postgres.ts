@@ -5,7 +5,7 @@ import {
   type Finding,
   merged,
   type PostgresFacts,
-  type PostgresPlace,
+  type PostgresLocation,
 } from './facts.ts';
 
 /**
@@ -14,7 +14,7 @@ import {
  */
 export function decidePostgres(
   facts: PostgresFacts,
-  place: PostgresPlace,
+  place: PostgresLocation,
   isLocal: boolean,
 ): CheckResult {
   const hint = place.isImplied
@@ -82,7 +82,7 @@ const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
 function schemaOf(
   { version, neededVersion, missingTables, pendingChanges = [] }: DatabaseHealth,
-  { schema }: PostgresPlace,
+  { schema }: PostgresLocation,
   hint: string,
 ): CheckResult {
   const what = `schema ${schema}`;
@@ -120,7 +120,7 @@ function schemaOf(
 
 function privilegesOf(
   { role, mayUseSchema, tables }: DatabaseHealth,
-  { schema }: PostgresPlace,
+  { schema }: PostgresLocation,
 ): CheckResult {
   const what = `privileges of ${role}`;
   const lacking = tables.filter(({ lacks }) => lacks.length > 0);
@@ -143,7 +143,7 @@ function privilegesOf(
 
 function autovacuumOf(
   { hasAutovacuum, tables }: DatabaseHealth,
-  { schema }: PostgresPlace,
+  { schema }: PostgresLocation,
 ): CheckResult {
   const what = 'autovacuum';
   const warning = (why: string, command: string): Finding => ({
@@ -215,7 +215,7 @@ function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Che
 
 function durabilityOf(
   { hasFsync, hasSynchronousCommit }: DatabaseHealth,
-  { target }: PostgresPlace,
+  { target }: PostgresLocation,
   isLocal: boolean,
 ): CheckResult {
   if (hasFsync && hasSynchronousCommit)

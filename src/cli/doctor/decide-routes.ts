@@ -6,7 +6,7 @@ import { shortName } from '../../shared/core/names.ts';
 import type { CallerToken } from '../../shared/core/ports.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
-import type { CheckResult, FoundSubscription, Place } from './facts.ts';
+import type { CheckResult, DeploymentLocation, FoundSubscription } from './facts.ts';
 
 // Which URLs may be probed, and what their responses mean.
 
@@ -86,7 +86,7 @@ export function cloudRunOf(url: string): [service?: string, region?: string] {
 }
 
 /** The command that shows the recent warnings and errors of the service at a URL. */
-export function showLogOf({ projectId }: Place, url: string): string {
+export function showLogOf({ projectId }: DeploymentLocation, url: string): string {
   const [service] = cloudRunOf(url);
   const ofService = service ? ` resource.labels.service_name="${service}"` : '';
   return gcloudIn(projectId).readRecentLog(`severity>=WARNING${ofService}`);
@@ -121,7 +121,11 @@ export function isSettled(task: TaskState): boolean {
 export const isRefusal = (status: number): boolean => [400, 401, 403].includes(status);
 
 /** Explains a 401 or 403 that came from the platform and not from the toolkit. */
-export function platformRefusalOf(place: Place, status: number, { url, token }: Endpoint): Fault {
+export function platformRefusalOf(
+  place: DeploymentLocation,
+  status: number,
+  { url, token }: Endpoint,
+): Fault {
   const audience = `the audience ${withoutSecrets(token.audience)} must be the service's URL`;
   const role = `${token.account} needs roles/run.invoker`;
   return {
@@ -138,7 +142,7 @@ const unsigned =
  * toolkit's.
  */
 export function releaseRefusalOf(
-  place: Place,
+  place: DeploymentLocation,
   release: ReleaseTarget,
   queue: string,
   status: number | undefined,
@@ -176,7 +180,11 @@ export function releaseRefusalOf(
  */
 export type ProbeResult = TaskState | 'completed' | 'silent' | 'waiting';
 
-export function decidePushProbe(place: Place, route: PushRoute, result: ProbeResult): CheckResult {
+export function decidePushProbe(
+  place: DeploymentLocation,
+  route: PushRoute,
+  result: ProbeResult,
+): CheckResult {
   const { kind, subscription, url, token, isUnwrapped, knowsProbes } = route;
   const gcloud = gcloudIn(place.projectId);
   const what = `push URL of ${subscription}`;

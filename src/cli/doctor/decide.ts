@@ -12,11 +12,11 @@ import { decideRetryQueues } from './decide-retry-queues.ts';
 import {
   type CheckResult,
   type Client,
+  type DeploymentLocation,
   type Facts,
   type Finding,
   type FoundSubscription,
   merged,
-  type Place,
   type Reach,
   type ServiceName,
   type Told,
@@ -284,8 +284,9 @@ function uncheckedDeadLetters(topics: Facts['topics']): Unchecked[] {
   }));
 }
 
-export const isLocal = ({ emulators }: Place): boolean => Object.keys(emulators).length > 0;
-export const shellOf = ({ projectId, emulators }: Place): Shell => ({
+export const isLocal = ({ emulators }: DeploymentLocation): boolean =>
+  Object.keys(emulators).length > 0;
+export const shellOf = ({ projectId, emulators }: DeploymentLocation): Shell => ({
   projectId,
   tasksEmulator: emulators.tasks,
 });
@@ -319,7 +320,7 @@ function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts
   };
 }
 
-export function stoppedQueue(queue: string, state: string, place: Place): Finding {
+export function stoppedQueue(queue: string, state: string, place: DeploymentLocation): Finding {
   const fixes = fixesFor(place);
   const isMissing = state === 'missing';
   const deleted = isMissing

@@ -15,7 +15,7 @@ import type { Scope } from './decide-scope.ts';
 export type Told<T> = { readonly value: T } | { readonly unchecked: string };
 
 /** The project, database and emulators that doctor checks. */
-export type Place = {
+export type DeploymentLocation = {
   readonly projectId: string;
   readonly database: string;
   readonly prefix: string;
@@ -24,11 +24,11 @@ export type Place = {
   /** Folder of this package. */
   readonly folder: string;
   /** Set where Postgres takes the place of Firestore. */
-  readonly postgres?: PostgresPlace;
+  readonly postgres?: PostgresLocation;
 };
 
 /** Describes a Postgres database, without its password. */
-export type PostgresPlace = {
+export type PostgresLocation = {
   readonly schema: string;
   /** Whether Postgres was chosen only because DATABASE_URL is set. */
   readonly isImplied: boolean;
@@ -133,7 +133,7 @@ export type Fields = {
 export type RetryQueue = { readonly name: string; readonly state: Told<QueueState> };
 
 export type Facts = {
-  readonly place: Place;
+  readonly place: DeploymentLocation;
   readonly settings: readonly WrongSetting[];
   readonly clients: readonly Client[];
   /**

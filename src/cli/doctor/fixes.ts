@@ -9,7 +9,7 @@ import {
 import { type DeadLetterPolicy, gcloudIn, loginCommand } from '../../shared/core/gcloud.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { emulatorFlags } from '../command-line/definitions.ts';
-import type { Place, ServiceName } from './facts.ts';
+import type { DeploymentLocation, ServiceName } from './facts.ts';
 
 /** Each service's port flag, emulator variable and Google Cloud API name. */
 const names = {
@@ -60,7 +60,7 @@ export const seekCommandFor = (projectId: string, emulator: string | undefined) 
  * API for `gcloud`, so its fixes call Google's clients, which find the emulator through the shell's
  * environment variables.
  */
-export function fixesFor(place: Place) {
+export function fixesFor(place: DeploymentLocation) {
   const { projectId, emulators, database } = place;
   const gcloud = gcloudIn(projectId);
   const pubsub = pubsubAt(emulators.pubsub);

@@ -22,7 +22,7 @@ import { type Asking, answers, nameIn, placeOf, reachOf, told } from './ask.ts';
 import { consumingOf, hasVariablesOf } from './decide-consuming.ts';
 import { isReadable } from './decide-postgres.ts';
 import type { Scope } from './decide-scope.ts';
-import type { Facts, Place, Reach, Subscription, Told } from './facts.ts';
+import type { DeploymentLocation, Facts, Reach, Subscription, Told } from './facts.ts';
 import { heldWorkFindings } from './held-work.ts';
 import { fieldsOf, indexesOf } from './read-indexes.ts';
 import { type PostgresTarget, readPostgres } from './read-postgres.ts';
@@ -286,7 +286,7 @@ async function subscriptionsOf(
   ]);
 }
 
-const topicIn = (found: Subscription['found'], place: Place): string =>
+const topicIn = (found: Subscription['found'], place: DeploymentLocation): string =>
   'value' in found && found.value ? nameIn(found.value.topic, place) : '';
 
 /**
@@ -304,7 +304,7 @@ function neededTopics(
   subscriptions: readonly Subscription[],
   registered: readonly RegisteredSubscription[],
   outbox: readonly string[],
-  place: Place,
+  place: DeploymentLocation,
 ): Need[] {
   type Row = readonly [name: string, need: string, isForLetters?: true];
   const needs: readonly Row[] = [

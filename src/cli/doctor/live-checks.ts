@@ -29,7 +29,7 @@ import {
   type Finding,
   type Index,
   merged,
-  type PostgresPlace,
+  type PostgresLocation,
   type Subscription,
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
@@ -75,7 +75,7 @@ export async function checkDatabase({
 
 export const checkPostgres = async (
   { place, runtime }: Live,
-  postgres: PostgresPlace,
+  postgres: PostgresLocation,
 ): Promise<CheckResult> =>
   decidePostgres(await readPostgres(runtime, place), postgres, isLocal(place));
 

@@ -7,10 +7,13 @@ import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { urlWordOf } from '../command-line/location.ts';
 import { type Asking, timed } from './ask.ts';
-import type { PostgresFacts, PostgresPlace } from './facts.ts';
+import type { PostgresFacts, PostgresLocation } from './facts.ts';
 
 /** The Postgres database that doctor looks at. Only `place` may be printed. */
-export type PostgresTarget = { readonly address: PostgresAddress; readonly place: PostgresPlace };
+export type PostgresTarget = {
+  readonly address: PostgresAddress;
+  readonly place: PostgresLocation;
+};
 
 export function postgresTargetOf(
   choice: DatabaseChoice,

@@ -18,7 +18,7 @@ import type { Html } from './html.ts';
 /**
  * The project and database, shown above each page so that nobody mistakes production for a test.
  */
-export type Place = {
+export type DataLocation = {
   readonly kind: 'emulator' | 'project';
   readonly project: string;
   readonly database: string;
@@ -29,7 +29,7 @@ export type Place = {
 
 /** The services that pages and actions work with. */
 export type Connection = {
-  readonly place: Place;
+  readonly place: DataLocation;
   /** Firestore is used only because the database at DATABASE_URL was down or full. */
   readonly isFallback?: boolean;
   readonly operator: Operator;

@@ -18,21 +18,25 @@ export const places = [
   'payloads',
   'registrations',
 ] as const;
-export type Place = (typeof places)[number];
+export type RecordLocation = (typeof places)[number];
 
 export type RemovalParts = {
   readonly store: Omit<Store<unknown>, 'transaction'>;
   readonly system: System;
   readonly log: Log;
   /** Called after each page, with the number of records that were read in that place. */
-  readonly onProgress?: ((place: Place, read: number) => void) | undefined;
+  readonly onProgress?: ((place: RecordLocation, read: number) => void) | undefined;
 };
 
 export type Removal = {
   /** How many records were changed or deleted; in a preview, how many would be. */
-  readonly counts: Readonly<Record<Place, number>>;
+  readonly counts: Readonly<Record<RecordLocation, number>>;
   /** Records that may still hold data. The command must be repeated for them. */
-  readonly left: readonly { readonly place: Place; readonly why: string; readonly count: number }[];
+  readonly left: readonly {
+    readonly place: RecordLocation;
+    readonly why: string;
+    readonly count: number;
+  }[];
 };
 
 /**
@@ -83,28 +87,29 @@ export async function* pagesOf<R>(
   }
 }
 
-const zeros = () => Object.fromEntries(places.map((one) => [one, 0])) as Record<Place, number>;
+const zeros = () =>
+  Object.fromEntries(places.map((one) => [one, 0])) as Record<RecordLocation, number>;
 
 export type Pass = ReturnType<typeof beginPass>;
 
 /** One pass over the store. It keeps no state there, so an interrupted pass is simply repeated. */
 export function beginPass(parts: RemovalParts, isPreview: boolean) {
   const [counts, read] = [zeros(), zeros()];
-  const left: { place: Place; why: string; count: number }[] = [];
+  const left: { place: RecordLocation; why: string; count: number }[] = [];
 
-  const leave = (place: Place, why: string): void => {
+  const leave = (place: RecordLocation, why: string): void => {
     const known = left.find((one) => one.place === place && one.why === why);
     if (known) known.count += 1;
     else left.push({ place, why, count: 1 });
   };
   /** @returns false if the record must be read again */
-  const carryOut = async (place: Place, plan: Plan): Promise<boolean> => {
+  const carryOut = async (place: RecordLocation, plan: Plan): Promise<boolean> => {
     const end = typeof plan === 'function' ? isPreview || (await plan()) : plan;
     if (end === true) counts[place] += 1;
     else if (end) leave(place, end.left);
     return end !== false;
   };
-  const onPage = (place: Place, size: number): void => {
+  const onPage = (place: RecordLocation, size: number): void => {
     read[place] += size;
     parts.onProgress?.(place, read[place]);
   };
@@ -114,7 +119,11 @@ export function beginPass(parts: RemovalParts, isPreview: boolean) {
     result: { counts, left } as Removal,
 
     /** For items that cannot be read again. */
-    async page<Item>(place: Place, items: readonly Item[], planOf: (item: Item) => Promise<Plan>) {
+    async page<Item>(
+      place: RecordLocation,
+      items: readonly Item[],
+      planOf: (item: Item) => Promise<Plan>,
+    ) {
       await forEachConcurrently(recordsAtOnce, items, async (item) => {
         if (!(await carryOut(place, await planOf(item)))) leave(place, inUse.left);
       });
@@ -122,7 +131,7 @@ export function beginPass(parts: RemovalParts, isPreview: boolean) {
     },
 
     async each<R>(
-      place: Place,
+      place: RecordLocation,
       records: ListedRecords<R>,
       planOf: (listed: Listed<R>) => Plan | Promise<Plan>,
       prefix = '',

@@ -19,9 +19,9 @@ import {
 } from './decide-retired.ts';
 import {
   closingOf,
-  type Place,
   type Plan,
   partsFor,
+  type RecordLocation,
   type Removal,
   type RemovalParts,
   timed,
@@ -87,7 +87,7 @@ export async function removeConsumer(
 
   const removal = await untilClean(parts, isPreview || isRefused, async (pass) => {
     const removeAll = <R>(
-      place: Place,
+      place: RecordLocation,
       records: ListedRecords<R>,
       prefix: string,
       isChosen: (listed: Listed<R>) => boolean = () => true,

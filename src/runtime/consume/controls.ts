@@ -7,8 +7,8 @@ import type { Batches } from '../../shared/fifo/batch/batches.ts';
 import { createWorkerActivity } from '../../shared/registry/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import {
+  type HealthLimits,
   type ShadowCounts,
-  type SlotLimits,
   type SubscriptionHealth,
   slotStateOf,
 } from './health.ts';
@@ -140,7 +140,7 @@ export function createControls(
       if (leftMs > 0 && admission.lateWrites.size > 0)
         await waitAtMost(system.clock, leftMs, Promise.all(admission.lateWrites));
     },
-    of(own: Transport, limits: SlotLimits, shadow: () => ShadowCounts | undefined): Controls {
+    of(own: Transport, limits: HealthLimits, shadow: () => ShadowCounts | undefined): Controls {
       transport = own;
       if (isPaused) own.pause();
       const setPaused = (value: boolean) => {

@@ -42,7 +42,7 @@ export type Health = {
 };
 
 /** `slowMs`: the lease. `hungMs`: how long a delivery can be kept. */
-export type SlotLimits = {
+export type HealthLimits = {
   readonly slots: number;
   readonly slowMs: number;
   readonly hungMs: number;
@@ -54,7 +54,7 @@ export type SlotLimits = {
  */
 export function slotStateOf(
   { running, abandoned }: Admission['calls'],
-  { slots, slowMs, hungMs }: SlotLimits,
+  { slots, slowMs, hungMs }: HealthLimits,
   nowMs: number,
 ): Pick<SubscriptionHealth, 'ok' | 'state' | 'reason'> {
   const calls = running.size + abandoned.size >= slots ? [...running] : [];

@@ -18,7 +18,7 @@ import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
 import type { RetryTransport } from './decide-retry-plan.ts';
 import type { InputRules, Send } from './handler.ts';
-import type { ShadowCounts, SlotLimits } from './health.ts';
+import type { HealthLimits, ShadowCounts } from './health.ts';
 import type { Hooks } from './hooks.ts';
 import type { Consumer, ConsumerConfig, FifoConfig } from './layers.ts';
 import type { SubscriptionRetries } from './retries.ts';
@@ -181,7 +181,7 @@ export interface SubscriptionConsumer {
   // Health
 
   /** When the health check calls the handlers slow or hung. */
-  readonly slotLimits: SlotLimits;
+  readonly slotLimits: HealthLimits;
   /** What deduplication would have stopped; `undefined` outside shadow mode. */
   shadowCounts(): ShadowCounts | undefined;
 }

@@ -2,7 +2,7 @@ import { type LayerParts, nack } from '../core/delivery.ts';
 import { readOptions } from '../core/options.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import { versionOrAbsent } from '../core/records.ts';
-import type { Slot } from '../execution/admission.ts';
+import type { Permit } from '../execution/admission.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import { type Executor, holdsOf, type Jobs } from '../execution/executor.ts';
 import type { Job, Outcome } from '../execution/job.ts';
@@ -58,7 +58,7 @@ export function createTransactionalRun<Transaction>(
   const tryOnce = async (
     transact: Transact,
     jobs: Jobs<KeyJob>,
-    slot: Slot,
+    permit: Permit,
     renews: boolean,
   ): Promise<Outcome[] | 'contended' | 'leaseLost'> => {
     const pending: PendingWrite[] = [];
@@ -76,7 +76,7 @@ export function createTransactionalRun<Transaction>(
       jobs.forEach(setLockedFence);
       const watched = rowLocks && watch ? jobs.map(watch) : [];
       try {
-        outcomes = await executor.run(jobs, slot, transaction);
+        outcomes = await executor.run(jobs, permit, transaction);
       } finally {
         for (const unwatch of watched) unwatch();
       }
@@ -110,7 +110,7 @@ export function createTransactionalRun<Transaction>(
               timed,
               keepMs,
               lock && keys.withDeferred(lock, executor.isBatched),
-              slot,
+              permit,
             )
           : 'nothing',
       pending,
@@ -129,12 +129,12 @@ export function createTransactionalRun<Transaction>(
 
   const driver = { executor, clock: system.clock, timeoutMs: storeTimeoutMs, store: transactions };
   const run = async (jobs: Jobs<KeyJob>) => {
-    const slot = await executor.acquire(holdsOf(jobs), jobs.length === 1);
-    if ('kind' in slot) return jobs.map(() => slot);
+    const permit = await executor.acquire(holdsOf(jobs), jobs.length === 1);
+    if ('kind' in permit) return jobs.map(() => permit);
     let renews = transactions.allowsRenewals;
-    const result = await driveTransaction(driver, slot, async (transact) => {
+    const result = await driveTransaction(driver, permit, async (transact) => {
       const before = jobs.map(({ lease }) => lease?.record());
-      const result = await tryOnce(transact, jobs, slot, renews);
+      const result = await tryOnce(transact, jobs, permit, renews);
       // The renewal itself may be the conflict.
       if (result === 'contended' && !rowLocks)
         renews &&= jobs.every(({ lease }, index) => lease?.record() === before[index]);

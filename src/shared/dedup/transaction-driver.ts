@@ -1,7 +1,7 @@
 import type { RowLock } from '../core/lease.ts';
 import type { Clock } from '../core/ports.ts';
 import { timedTransaction } from '../core/timed-transaction.ts';
-import type { Slot } from '../execution/admission.ts';
+import type { Permit } from '../execution/admission.ts';
 import type { Executor } from '../execution/executor.ts';
 import type { Hold, Outcome } from '../execution/job.ts';
 import type { LockRecords, PendingWrite, Transacted } from './transactions.ts';
@@ -61,7 +61,7 @@ type DriverParts = {
  */
 export function driveTransaction<Result>(
   { executor, clock, timeoutMs, store }: DriverParts,
-  slot: Slot,
+  permit: Permit,
   tryOnce: (transact: Transact) => Promise<Result | 'contended'>,
 ): Promise<Result | 'contended'> {
   const transact: Transact = async (work) => {
@@ -91,10 +91,10 @@ export function driveTransaction<Result>(
     const unsuccessful = work.unsuccessful();
     // The database may end a transaction while its handler runs.
     if (answer === 'failed')
-      slot.abandon?.(new Error('the transaction has ended', { cause: error }));
+      permit.abandon?.(new Error('the transaction has ended', { cause: error }));
     const isSent = (await running) !== undefined;
     // The connection is free, so another handler may use it during the reads below.
-    if (answer === 'committed') slot.release();
+    if (answer === 'committed') permit.release();
 
     // During an outage the reads also hold the delivery back, which would otherwise be redelivered
     // at once.
@@ -105,7 +105,7 @@ export function driveTransaction<Result>(
     const kind = decideEnd(answer, await Promise.allSettled(readBacks), unsuccessful);
     return { kind, error, unsuccessful, readBacks };
   };
-  return executor.repeatOnConflict(slot, () => tryOnce(transact)).finally(slot.release);
+  return executor.repeatOnConflict(permit, () => tryOnce(transact)).finally(permit.release);
 }
 
 function decideEnd(

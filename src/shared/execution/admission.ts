@@ -43,18 +43,21 @@ type IsolatedRun = {
 export interface CrashIsolation {
   /** Lets the suspects of a crash run one at a time. */
   readonly takeSuspectTurn: (owner: object, clock: Clock) => SuspectTurn;
-  /** The slots in use. */
-  slots: number;
+  /** The permits in use. */
+  permits: number;
   /** Set during an isolated run. */
   exclusive: IsolatedRun | undefined;
 }
 
 export function createIsolation(): CrashIsolation {
-  return { takeSuspectTurn: createSuspectTurns(), slots: 0, exclusive: undefined };
+  return { takeSuspectTurn: createSuspectTurns(), permits: 0, exclusive: undefined };
 }
 
-/** Permission to call the handler, once or repeatedly, until `release`. */
-export type Slot = {
+/**
+ * Permission to call the handler, once or repeatedly, until `release`. The delivery already has a
+ * concurrency slot from its transport.
+ */
+export type Permit = {
   /** Set by the executor during a call: stops waiting for the handler. */
   abandon?: ((reason: Error) => void) | undefined;
   /** Set for a batch that `close` itself starts, until its first call. */
@@ -91,8 +94,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
   const refusals = new Set<() => void>();
   const closeListeners: (() => void)[] = [];
-  /** For each slot in use, what `close` does if the handler does not stop. */
-  const onCloseTimeout = new Map<Slot, () => void>();
+  /** For each permit in use, what `close` does if the handler does not stop. */
+  const onCloseTimeout = new Map<Permit, () => void>();
   /** Only a consumer with transactions has them. */
   let ownTurns: ReturnType<typeof createTurns> | undefined;
   const turns = () => (ownTurns ??= createTurns(clock));
@@ -140,19 +143,19 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     return withRetryPause(pool, clock, share.release);
   };
 
-  const waitForTurn = (slot: Slot, isRepeated: boolean) =>
+  const waitForTurn = (permit: Permit, isRepeated: boolean) =>
     waitIn((grant) => {
       const leave = turns().acquire((turn) => {
-        slot.turn = turn;
+        permit.turn = turn;
         grant();
       }, isRepeated);
-      slot.hasWaitedForTurn = slot.turn === undefined;
+      permit.hasWaitedForTurn = permit.turn === undefined;
       return leave;
     });
 
-  const endTurn = (slot: Slot, hasConflicted: boolean) => {
-    const { turn } = slot;
-    slot.turn = undefined;
+  const endTurn = (permit: Permit, hasConflicted: boolean) => {
+    const { turn } = permit;
+    permit.turn = undefined;
     if (turn) turns().end(turn, hasConflicted);
   };
 
@@ -175,7 +178,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
         run.onIdle = onIdle;
         return () => {};
       };
-      if (isolation.slots > 0) await waitIn(untilIdle, exclusiveMs);
+      if (isolation.permits > 0) await waitIn(untilIdle, exclusiveMs);
       cancel = clock.after(exclusiveMs, end);
     } else
       run.giveWay = () => {
@@ -194,8 +197,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     });
 
   const occupy = () => {
-    isolation.slots += 1;
-    return () => --isolation.slots === 0 && isolation.exclusive?.onIdle?.();
+    isolation.permits += 1;
+    return () => --isolation.permits === 0 && isolation.exclusive?.onIdle?.();
   };
 
   /** @returns a function that ends the turn, or the outcome of a suspect that must come back later */
@@ -213,12 +216,12 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     isSingle: boolean,
     pool: Semaphore | undefined,
     releases: (() => void)[],
-    takesTurns: Slot | undefined,
+    takesTurns: Permit | undefined,
   ) => {
     const isSuspect = hasSuspect(holds);
     const isQueued = holds.some(({ phase }) => phase !== undefined);
     // A transaction on a pool locks its records, so their isolation could not be revoked.
-    const isAlone = isSingle && !pool && isolation.slots === 0 && !isolation.exclusive;
+    const isAlone = isSingle && !pool && isolation.permits === 0 && !isolation.exclusive;
     const wanted = decideIsolation(holds);
     if (isSuspect) {
       const turn = takeSuspectTurn(holds);
@@ -261,7 +264,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     };
     if (toRecord.length > 0 && (await Promise.all(toRecord.map(record))).includes(false))
       return notStarted;
-    // Protection: a lease is checked again after the wait for a slot.
+    // Protection: a lease is checked again after the wait for a permit.
     for (const { lease } of holds) if (lease.isLost() && !(await lease.regain())) return notStarted;
     return undefined;
   };
@@ -315,50 +318,50 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       endRetry?.();
       return undefined;
     },
-    /** @returns a slot, or the outcome of jobs that get none */
+    /** @returns a permit, or the outcome of jobs that get none */
     acquire(
       holds: readonly Hold[],
       isSingle: boolean,
       pool: Semaphore | undefined,
       isTransactional: boolean,
-    ): Slot | Outcome | Promise<Slot | Outcome> {
+    ): Permit | Outcome | Promise<Permit | Outcome> {
       if (isStopped()) return notStarted;
       const releases: (() => void)[] = [];
       // A database with a pool queues transactions at its row locks.
       const takesTurns = isTransactional && !pool;
-      const slot: Slot = {
+      const permit: Permit = {
         isFinalBatch: state === 'flushing',
         hasWaitedForTurn: false,
-        conflicted: () => endTurn(slot, true),
+        conflicted: () => endTurn(permit, true),
         async waitToRepeat(backOffMs) {
           await waitIn(() => () => {}, backOffMs);
-          if (takesTurns) await waitForTurn(slot, true);
+          if (takesTurns) await waitForTurn(permit, true);
         },
         release() {
-          slot.abandon?.(new Error('the transaction has ended'));
-          endTurn(slot, false);
+          permit.abandon?.(new Error('the transaction has ended'));
+          endTurn(permit, false);
           for (const release of releases.splice(0)) release();
-          if (onCloseTimeout.delete(slot) && onCloseTimeout.size === 0) cancelCloseTimeout();
+          if (onCloseTimeout.delete(permit) && onCloseTimeout.size === 0) cancelCloseTimeout();
         },
       };
-      onCloseTimeout.set(slot, () => {
+      onCloseTimeout.set(permit, () => {
         if (isTransactional)
-          slot.abandon?.(
+          permit.abandon?.(
             new ShutdownError('the subscription has closed, and the handler did not stop'),
           );
-        else if (slot.abandon) recordInterruption(holds);
+        else if (permit.abandon) recordInterruption(holds);
       });
       if (!hasSuspect(holds)) isolation.exclusive?.giveWay?.();
       if (!pool && holds.every((hold) => !mayWait(hold) && !hold.lease.isLost())) {
         releases.push(occupy());
-        if (takesTurns) slot.turn = turns().enter();
-        return slot;
+        if (takesTurns) permit.turn = turns().enter();
+        return permit;
       }
       const granted = (refusal: Outcome | undefined) => {
-        if (refusal) slot.release();
-        return refusal ?? slot;
+        if (refusal) permit.release();
+        return refusal ?? permit;
       };
-      return take(holds, isSingle, pool, releases, takesTurns ? slot : undefined).then(
+      return take(holds, isSingle, pool, releases, takesTurns ? permit : undefined).then(
         granted,
         (error: unknown) => granted(outcomeOf(verdictOfError(error))),
       );

@@ -1,6 +1,6 @@
 import type { LayerParts } from '../core/delivery.ts';
 import { jittered } from '../core/time.ts';
-import type { Slot } from './admission.ts';
+import type { Permit } from './admission.ts';
 import {
   type ContentionCount,
   conflictPauseMs,
@@ -41,14 +41,14 @@ export function createConflictRetries({ consumer, system, log }: LayerParts) {
     );
   };
 
-  return async <T>(slot: Slot, transact: () => Promise<T | 'contended'>) => {
+  return async <T>(permit: Permit, transact: () => Promise<T | 'contended'>) => {
     for (let tries = 1; ; tries++) {
       const result = await transact();
-      note(result === 'contended', slot.hasWaitedForTurn);
+      note(result === 'contended', permit.hasWaitedForTurn);
       if (result !== 'contended') return result;
-      slot.conflicted();
+      permit.conflicted();
       if (tries === mostConflicts) return result;
-      await slot.waitToRepeat(jittered(system, conflictPauseMs(tries)));
+      await permit.waitToRepeat(jittered(system, conflictPauseMs(tries)));
     }
   };
 }

@@ -14,7 +14,7 @@ import { logIdsOf, type Message, positionOf } from '../core/message.ts';
 import { abandonedTransactions } from '../core/rolled-back.ts';
 import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
-import { type Admission, createAdmission, type RunningCall, type Slot } from './admission.ts';
+import { type Admission, createAdmission, type Permit, type RunningCall } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
 import { forwardAborts } from './call-signal.ts';
 import type { Ticket, TicketRequest } from './claim-tickets.ts';
@@ -113,18 +113,18 @@ export interface Executor {
   // A call
 
   /** Waits for permission to call the handler. @returns that, or the outcome of jobs that get none */
-  acquire(holds: readonly Hold[], isSingle?: boolean): Slot | Outcome | Promise<Slot | Outcome>;
+  acquire(holds: readonly Hold[], isSingle?: boolean): Permit | Outcome | Promise<Permit | Outcome>;
   /**
    * Calls the handler, inside the strategy's transaction if it has one, and classifies the result.
    * @returns one outcome for each job. It rejects only if the store fails while it writes the
    * messages that the handler sent
    */
-  run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]>;
+  run(jobs: Jobs, permit: Permit, transaction?: unknown): Promise<Outcome[]>;
   /** `acquire` and `run` for jobs without a transaction. */
   execute(jobs: Jobs): Promise<Outcome[]>;
   /** Repeats a transaction that has conflicted, with a back-off. */
   repeatOnConflict<T>(
-    slot: Slot,
+    permit: Permit,
     transact: () => Promise<T | 'contended'>,
   ): Promise<T | 'contended'>;
   /**
@@ -187,7 +187,7 @@ export function createExecutor(
   const acquire = (holds: readonly Hold[], isSingle = true) =>
     admission.acquire(holds, isSingle, pool, senderOf !== undefined);
 
-  function run(jobs: Jobs, slot: Slot, transaction?: unknown): Promise<Outcome[]> {
+  function run(jobs: Jobs, permit: Permit, transaction?: unknown): Promise<Outcome[]> {
     warnOfSuspect(jobs[0]);
     const steps = async (): Promise<Outcome[]> => {
       // The messages of a batch are prepared before they join it. Nothing else is awaited
@@ -196,16 +196,16 @@ export function createExecutor(
       const refusal = preparing && (await preparing);
       if (refusal) return [refusal];
       const isInTime = !admission.rate || (await admission.waitForRate(signalOf(jobs)));
-      const isStopped = admission.isStopped() && (!slot.isFinalBatch || signalOf(jobs).aborted);
+      const isStopped = admission.isStopped() && (!permit.isFinalBatch || signalOf(jobs).aborted);
       // A transaction that conflicts must not start the handler again after `close`.
-      slot.isFinalBatch = false;
+      permit.isFinalBatch = false;
       // The process may have been frozen while it began the transaction or validated the message.
       const hasWaited = transaction !== undefined || preparing !== undefined;
       const isLost = hasWaited && holdsOf(jobs).some(({ lease }) => lease.isLost());
       // A handler that started with an aborted signal would leave its effects unknown for nothing.
       const isAborted = jobs[0].hasExternalEffects && abortedSignalOf(jobs) !== undefined;
       return isInTime && !isStopped && !isLost && !isAborted
-        ? call(jobs, slot, transaction)
+        ? call(jobs, permit, transaction)
         : jobs.map(() => notStarted);
     };
     return inScope(jobs[0], () => options.trace?.(jobs, steps) ?? steps());
@@ -245,7 +245,7 @@ export function createExecutor(
     );
   }
 
-  async function call(jobs: Jobs, slot: Slot, transaction: unknown): Promise<Outcome[]> {
+  async function call(jobs: Jobs, permit: Permit, transaction: unknown): Promise<Outcome[]> {
     const [first] = jobs;
     const messages = jobs.map(({ input }) => input) as [Message, ...Message[]];
     const jobOf = isBatched ? finderIn(jobs) : () => first;
@@ -256,7 +256,7 @@ export function createExecutor(
     const passed = [...messages];
     let perMessage: Result[] | undefined;
 
-    const result = await withDeadline(jobs, slot, async (signal) => {
+    const result = await withDeadline(jobs, permit, async (signal) => {
       const context: Context = Object.assign(
         isBatched ? lazyContext(signal, { attempt }) : handlerContextOf(first.context, signal),
         isBatched && {
@@ -297,12 +297,12 @@ export function createExecutor(
   }
 
   /**
-   * Waits for user code until it ends, its deadline passes or its slot is abandoned. A later result
+   * Waits for user code until it ends, its deadline passes or its permit is abandoned. A later result
    * is ignored.
    */
   function withDeadline(
     jobs: Jobs,
-    slot: Pick<Slot, 'abandon'>,
+    permit: Pick<Permit, 'abandon'>,
     work: (signal: () => AbortSignal) => unknown,
   ): Promise<Result & CallEnd> {
     const { promise, resolve } = Promise.withResolvers<Result & CallEnd>();
@@ -322,7 +322,7 @@ export function createExecutor(
     const end = (result: Result, isAbandoned = false) => {
       cancel?.();
       unlink?.();
-      slot.abandon = undefined;
+      permit.abandon = undefined;
       calls.running.delete(running);
       calls.endedCount += 1;
       resolve(Object.assign(result, { isAbandoned, abortCause }));
@@ -359,7 +359,7 @@ export function createExecutor(
     };
     // Protection: a handler that hangs loses its key.
     let cancel = limit && clock.after(limit.ms, () => timeOut(limit), untilClose);
-    slot.abandon = abandon;
+    permit.abandon = abandon;
     calls.running.add(running);
     Promise.resolve(work(signal)).then(
       (value) => settle({ status: 'fulfilled', value }),
@@ -446,8 +446,8 @@ export function createExecutor(
     prepare: (job: Job) => inScope(job, () => prepare(job)),
     async execute(jobs: Jobs): Promise<Outcome[]> {
       const acquiring = acquire(holdsOf(jobs), jobs.length === 1);
-      const slot = acquiring instanceof Promise ? await acquiring : acquiring;
-      return 'kind' in slot ? jobs.map(() => slot) : run(jobs, slot).finally(slot.release);
+      const permit = acquiring instanceof Promise ? await acquiring : acquiring;
+      return 'kind' in permit ? jobs.map(() => permit) : run(jobs, permit).finally(permit.release);
     },
     commitFailed(jobs: Jobs, error: unknown): Outcome[] {
       if (isStoreFault(error)) throw error;

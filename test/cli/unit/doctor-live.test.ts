@@ -5,11 +5,11 @@ import {
   decidePush,
   decideRelease,
 } from '../../../src/cli/doctor/decide-live.ts';
-import type { Place } from '../../../src/cli/doctor/facts.ts';
+import type { DeploymentLocation } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import { factsOf } from '../../../src/shared/backends/transports/subscription.ts';
 
-const place: Place = {
+const place: DeploymentLocation = {
   projectId: 'shop',
   database: 'ptk',
   prefix: '',

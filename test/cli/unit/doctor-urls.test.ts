@@ -7,12 +7,18 @@ import {
   routeOf,
 } from '../../../src/cli/doctor/decide-routes.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
-import type { CheckResult, Place } from '../../../src/cli/doctor/facts.ts';
+import type { CheckResult, DeploymentLocation } from '../../../src/cli/doctor/facts.ts';
 import { parseTerraformOutput } from '../../../src/cli/doctor/terraform-output.ts';
 import type { Job } from '../../../src/shared/backends/google/admin.ts';
 import type { RegisteredSubscription } from '../../../src/shared/registry/registry.ts';
 
-const place: Place = { projectId: 'p', database: 'd', prefix: '', emulators: {}, folder: '/' };
+const place: DeploymentLocation = {
+  projectId: 'p',
+  database: 'd',
+  prefix: '',
+  emulators: {},
+  folder: '/',
+};
 const origin = 'https://shop-123.europe-west1.run.app';
 const token = { account: 'shop-invoker@p.iam.gserviceaccount.com', audience: origin };
 const route: PushRoute = {

@@ -5,7 +5,11 @@ import { decideAttention } from '../../../src/cli/doctor/decide-attention.ts';
 import { hasFoundNothing } from '../../../src/cli/doctor/decide-checked.ts';
 import { mismatchesOf } from '../../../src/cli/doctor/decide-consuming.ts';
 import { scopeOf } from '../../../src/cli/doctor/decide-scope.ts';
-import type { Facts, FoundSubscription, Place } from '../../../src/cli/doctor/facts.ts';
+import type {
+  DeploymentLocation,
+  Facts,
+  FoundSubscription,
+} from '../../../src/cli/doctor/facts.ts';
 import { fixesFor } from '../../../src/cli/doctor/fixes.ts';
 import { checkedLines, problemLines } from '../../../src/cli/doctor/lines.ts';
 import { soundSettings } from '../../../src/cli/doctor/sound-settings.ts';
@@ -20,7 +24,7 @@ import { secret } from '../../support/data/secret.ts';
 const nowMs = Date.UTC(2026, 0, 1, 12);
 const queueFlags =
   '--max-attempts=-1 --max-retry-duration=0s --min-backoff=1s --max-backoff=300s --max-doublings=8';
-const cloud: Place = {
+const cloud: DeploymentLocation = {
   projectId: 'shop',
   database: '(default)',
   prefix: '',

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { manualTime } from '../../../src/entry/emulator.ts';
-import { createAdmission, type Slot } from '../../../src/shared/execution/admission.ts';
+import { createAdmission, type Permit } from '../../../src/shared/execution/admission.ts';
 import type { Hold, Phase } from '../../../src/shared/execution/job.ts';
 
 const holdIn = (phase: Phase | undefined, isLastAttempt: boolean, crashes = 0): Hold => ({
@@ -23,7 +23,7 @@ test('a message queued behind a crash suspect records its start only when admitt
   const next = holdIn(admission.phaseOfClaim(false, false, undefined), false);
   const acquiring = admission.acquire([next], true, undefined, false);
   expect(next.recordStart).not.toHaveBeenCalled();
-  (suspect as Slot).release();
+  (suspect as Permit).release();
   await acquiring;
   expect(next.recordStart).toHaveBeenCalledExactlyOnceWith(undefined);
 });

@@ -1,6 +1,6 @@
 import { expect, test, vi } from 'vitest';
 import { pause } from '../../../src/shared/core/time.ts';
-import { createAdmission, type Slot } from '../../../src/shared/execution/admission.ts';
+import { createAdmission, type Permit } from '../../../src/shared/execution/admission.ts';
 import { createExecutor } from '../../../src/shared/execution/executor.ts';
 import type { Hold } from '../../../src/shared/execution/job.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -21,9 +21,9 @@ function consumer() {
       phase: executor.phaseOfClaim(false),
       recordStart: async () => true,
     } as unknown as Hold;
-    const slot = await executor.acquire([hold]);
-    if ('kind' in slot) return slot.kind;
-    const result = await executor.repeatOnConflict(slot, async () => {
+    const permit = await executor.acquire([hold]);
+    if ('kind' in permit) return permit.kind;
+    const result = await executor.repeatOnConflict(permit, async () => {
       if (executor.isStopped()) return 'stopped';
       const read = versions.get(document) ?? 0;
       seen.runs += 1;
@@ -34,7 +34,7 @@ function consumer() {
       versions.set(document, read + 1);
       return 'committed';
     });
-    slot.release();
+    permit.release();
     seen[result === 'committed' ? 'commits' : 'nacks'] += 1;
     return result;
   };
@@ -85,9 +85,9 @@ test('full concurrency returns when the contention ends', async () => {
 /** The limit is one, and a slow transaction is open. */
 async function limited() {
   const world = consumer();
-  const slot = (await world.executor.acquire([])) as Slot;
-  slot.conflicted();
-  slot.release();
+  const permit = (await world.executor.acquire([])) as Permit;
+  permit.conflicted();
+  permit.release();
   void world.handle('slow', 3_600_000);
   await world.system.time.advance(0);
   return world;
@@ -112,9 +112,9 @@ test('a message that waits for its turn has not started, and a close ends the wa
 
 test('the back-off grows with each conflict, and retries stop after the eighth', async () => {
   const { system, executor } = consumer();
-  const slot = (await executor.acquire([])) as Slot;
+  const permit = (await executor.acquire([])) as Permit;
   const times: number[] = [];
-  const result = executor.repeatOnConflict(slot, async () => {
+  const result = executor.repeatOnConflict(permit, async () => {
     times.push(system.clock.monotonicMs());
     return 'contended';
   });

@@ -3,7 +3,7 @@ import protobuf from 'protobufjs';
 import { Uncertain } from './language.ts';
 
 /** A field of a message, or the key or the value of a map. */
-type Slot = Pick<protobuf.Field, 'name' | 'type' | 'resolvedType' | 'repeated'>;
+type FieldShape = Pick<protobuf.Field, 'name' | 'type' | 'resolvedType' | 'repeated'>;
 
 const wire = { varint: 0, sized: 2, group: 3 } as const;
 const scalarWire: Readonly<Record<string, number>> = protobuf.types.basic;
@@ -19,34 +19,34 @@ export function checkBinary(type: protobuf.Type, data: Uint8Array): void {
  * Reads a message, and returns the numbers of its known fields. A field with the wrong wire type
  * counts as unknown, and unknown fields are skipped.
  */
-function readFields(slots: Readonly<Record<number, Slot>>, data: Uint8Array): Set<number> {
+function readFields(fields: Readonly<Record<number, FieldShape>>, data: Uint8Array): Set<number> {
   const present = new Set<number>();
   for (const reader = protobuf.Reader.create(data); reader.pos < reader.len; ) {
     const tag = reader.uint32();
     const [id, wireType] = [tag >>> 3, tag & 7];
     if (id === 0) throw new Error('a field has the number 0');
-    const slot = slots[id];
-    if (slot && wireType === wireOf(slot)) present.add(id);
-    if (slot && wireType === wire.sized) checkSized(slot, reader.bytes());
+    const field = fields[id];
+    if (field && wireType === wireOf(field)) present.add(id);
+    if (field && wireType === wire.sized) checkSized(field, reader.bytes());
     else reader.skipType(wireType);
   }
   return present;
 }
 
-function wireOf(slot: Slot): number {
-  if (slot.resolvedType instanceof protobuf.Enum) return wire.varint;
+function wireOf(field: FieldShape): number {
+  if (field.resolvedType instanceof protobuf.Enum) return wire.varint;
   return (
-    scalarWire[slot.type] ??
-    (slot instanceof protobuf.Field && slot.delimited ? wire.group : wire.sized)
+    scalarWire[field.type] ??
+    (field instanceof protobuf.Field && field.delimited ? wire.group : wire.sized)
   );
 }
 
-function checkSized(slot: Slot, bytes: Uint8Array): void {
-  const { name, type, resolvedType, repeated } = slot;
-  if (slot instanceof protobuf.MapField) {
+function checkSized(field: FieldShape, bytes: Uint8Array): void {
+  const { name, type, resolvedType, repeated } = field;
+  if (field instanceof protobuf.MapField) {
     readFields(
       {
-        1: { name, type: slot.keyType, resolvedType: null, repeated },
+        1: { name, type: field.keyType, resolvedType: null, repeated },
         2: { name, type, resolvedType, repeated },
       },
       bytes,
@@ -54,8 +54,8 @@ function checkSized(slot: Slot, bytes: Uint8Array): void {
   } else if (resolvedType instanceof protobuf.Type) checkBinary(resolvedType, bytes);
   // Only proto3 requires UTF-8.
   else if (type === 'string' && !isUtf8(bytes)) throw new Uncertain(`field ${name} is not UTF-8`);
-  else if (repeated && wireOf(slot) !== wire.sized) {
+  else if (repeated && wireOf(field) !== wire.sized) {
     for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; )
-      packed.skipType(wireOf(slot));
+      packed.skipType(wireOf(field));
   }
 }

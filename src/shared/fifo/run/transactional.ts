@@ -34,7 +34,7 @@ import { driveTransaction, rollback, type Transact } from '../../dedup/transacti
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
 import { nextAttemptOf } from '../../dedup/unsuccessful-runs.ts';
 import { type Refusal, verdictOfRefusal } from '../../dedup/verdicts.ts';
-import type { Slot } from '../../execution/admission.ts';
+import type { Permit } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
 import type { RetryPlan } from '../../execution/retry-plan.ts';
@@ -97,7 +97,7 @@ export function transactionalFifoWith<Transaction>(
   const runInStep = async (
     layer: FifoLayer,
     group: Group,
-    slot: Slot,
+    permit: Permit,
     step: Step<Transaction>,
     stepRun: StepRun,
     prefetch: number,
@@ -170,7 +170,7 @@ export function transactionalFifoWith<Transaction>(
       return isDuplicateOrConflict(latest) ? refuse(latest) : undefined;
     };
     const [outcome = notStarted] = await layer.dedup.executor
-      .run([stepRun.job], slot, step.transaction)
+      .run([stepRun.job], permit, step.transaction)
       .finally(parts.watch?.(stepRun.job));
     if (outcome.kind !== 'done' || step.isStale()) return outcome;
     const recordInCursor =
@@ -201,7 +201,7 @@ export function transactionalFifoWith<Transaction>(
     transact: Transact,
     layer: FifoLayer,
     group: Group,
-    slot: Slot,
+    permit: Permit,
   ): Promise<GroupEnd | 'contended' | undefined> => {
     const { executor } = layer.dedup;
     const performed: StepRun[] = [];
@@ -214,7 +214,7 @@ export function transactionalFifoWith<Transaction>(
         // Prefetch four records for each message run so far. If handlers read each other's writes,
         // groups end early and few reads are wasted.
         const prefetch = Math.min(4 * performed.length, group.size - performed.push(stepRun));
-        const outcome = await runInStep(layer, group, slot, step, stepRun, prefetch).catch(
+        const outcome = await runInStep(layer, group, permit, step, stepRun, prefetch).catch(
           (error: unknown) => {
             if (step.isStale()) return notStarted;
             return (
@@ -239,7 +239,7 @@ export function transactionalFifoWith<Transaction>(
       const key = lock && (await group.item(0))?.work?.key;
       const documentId = key && dedupIdOf({ consumer, key, round: group.lease.record().round });
       const cursorKey = cursorKeyOf(consumer, group.guard.position.stream);
-      return transactions.transact(cursorKey, timed, lock && { lock, documentId }, slot);
+      return transactions.transact(cursorKey, timed, lock && { lock, documentId }, permit);
     };
     const { kind, error, unsuccessful, readBacks } = await transact({
       rowLocked: layer.dedup.rowLocks && { records: [], cursors: [group.lease] },
@@ -291,15 +291,15 @@ export function transactionalFifoWith<Transaction>(
       );
     if (head?.unsuccessful || !mayRun(layer, group)) return withoutTransaction(head?.unsuccessful);
     if (layer.locksRows) await group.readAhead();
-    const slot = await layer.dedup.executor.acquire([group.hold]);
-    if ('kind' in slot) return withoutTransaction(async () => slot);
+    const permit = await layer.dedup.executor.acquire([group.hold]);
+    if ('kind' in permit) return withoutTransaction(async () => permit);
     const driver = {
       executor: layer.dedup.executor,
       clock: system.clock,
       timeoutMs: timeoutMsOf(layer),
     };
-    const end = await driveTransaction(driver, slot, (transact) =>
-      tryOnce(transact, layer, group, slot),
+    const end = await driveTransaction(driver, permit, (transact) =>
+      tryOnce(transact, layer, group, permit),
     );
     if (end === 'contended')
       throw new ToolkitError(

@@ -33,7 +33,7 @@ export const basicProtections: readonly Protection[] = [
   {
     name: 'a process that was frozen renews its lease before it runs the handler',
     bug: remove,
-    also: { name: 'a lease is checked again after the wait for a slot', bug: remove },
+    also: { name: 'a lease is checked again after the wait for a permit', bug: remove },
   },
   { name: 'a duplicate is not acked if the run that it joined failed', bug: remove },
   {
