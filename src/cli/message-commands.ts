@@ -1,5 +1,5 @@
 import { priceOfReplay, replayCommandsOf } from '../operator/diagnosis/describe-order.ts';
-import type { MessageHistory } from '../operator/diagnosis/read-message.ts';
+import type { MessageHistory } from '../operator/diagnosis/read-message-history.ts';
 import { toolkitCommand } from '../operator/diagnosis/toolkit-command.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';
 import { type Commands, locatedAll } from './advice/printed-commands.ts';

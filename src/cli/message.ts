@@ -1,4 +1,4 @@
-import type { MessageHistory } from '../operator/diagnosis/read-message.ts';
+import type { MessageHistory } from '../operator/diagnosis/read-message-history.ts';
 import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import type { Problem } from '../shared/core/diagnosis.ts';

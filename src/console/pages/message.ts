@@ -1,5 +1,6 @@
 import type { HistoryEvent } from '../../operator/diagnosis/history.ts';
-import type { MessageHistory, MessageReport } from '../../operator/diagnosis/read-message.ts';
+import type { MessageReport } from '../../operator/diagnosis/read-message.ts';
+import type { MessageHistory } from '../../operator/diagnosis/read-message-history.ts';
 import type { StreamReport } from '../../operator/diagnosis/read-stream.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';

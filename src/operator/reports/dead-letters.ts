@@ -17,7 +17,7 @@ import {
   maxCountedLetters,
   readDeadLetterGroups,
 } from '../dead-letters/groups.ts';
-import { resultName } from '../diagnosis/read-message.ts';
+import { resultName } from '../diagnosis/read-message-history.ts';
 import type { Sources } from '../diagnosis/sources.ts';
 import { scansByStore } from './scans.ts';
 

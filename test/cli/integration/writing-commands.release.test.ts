@@ -11,7 +11,7 @@ import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { retryCauseOf } from '../../../src/operator/diagnosis/decide-groups.ts';
-import type { MessageHistory } from '../../../src/operator/diagnosis/read-message.ts';
+import type { MessageHistory } from '../../../src/operator/diagnosis/read-message-history.ts';
 import { pubsubSettings } from '../../../src/shared/backends/google/broker.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { textOf } from '../../../src/shared/core/errors.ts';
