@@ -1,0 +1,168 @@
+import type { DeadLetterAction } from '../../operator/dead-letters/commands.ts';
+import type { DeadLetterSearch } from '../../operator/dead-letters/search.ts';
+import type { Operator } from '../../operator/operator.ts';
+import type { OutOfOrder } from '../../shared/core/diagnosis.ts';
+import {
+  type CauseRange,
+  type DeadLetterGroup,
+  lettersIn,
+} from '../../shared/failures/dead-letters/causes.ts';
+import { ordersBySubscription } from '../../shared/failures/dead-letters/decide-order.ts';
+import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
+import { orderLines } from '../advice/order-lines.ts';
+import { confirm } from '../command-line/dialog.ts';
+import { UsageError } from '../command-line/failure.ts';
+import { locationOf } from '../command-line/location.ts';
+import { checkedLimit } from '../redrive/input.ts';
+import { type Choice, choiceOf } from './input.ts';
+import { discardLines, groupJson, lettersText } from './lines.ts';
+
+import { type Call, missingIndex, type Runner, targetOf } from './runner.ts';
+
+/**
+ * Finds how retrying the selected dead letters would change the message order.
+ * @param causes the selection's groups, if they were already read
+ */
+async function ordersOf(
+  search: DeadLetterSearch,
+  of: DeadLetterSelection | CauseRange,
+  causes: readonly DeadLetterGroup[] | undefined,
+  limit: number,
+): Promise<OutOfOrder[]> {
+  const found =
+    'group' in of || of.id === undefined
+      ? (causes ?? (await search.causes(of, limit)).rows)
+      : [await search.deadLetter(of.id)].filter((one) => one?.state === 'dead');
+  return ordersBySubscription(found.map((one) => one?.outOfOrder));
+}
+
+/** The dead letters that a retry or discard selects. */
+interface Selection {
+  /** `undefined` if the chosen group has no dead letters. */
+  readonly of: DeadLetterSelection | CauseRange | undefined;
+  readonly count: number;
+  /** The groups, for a discard by filter, which lists them before it asks. */
+  readonly listedGroups: readonly DeadLetterGroup[] | undefined;
+  readonly orders: readonly OutOfOrder[];
+}
+
+interface Change {
+  readonly verb: DeadLetterAction;
+  readonly choice: Choice;
+  readonly limit: number;
+  /** Set if the command names a single dead letter. */
+  readonly id: string | undefined;
+}
+
+async function readSelection(
+  deadLetters: Operator['deadLetters'],
+  search: DeadLetterSearch,
+  { verb, choice, limit, id }: Change,
+): Promise<Selection> {
+  const of = await targetOf(search, choice);
+  const isListed = verb === 'discard' && id === undefined;
+  const causes =
+    of && (isListed || 'cause' in of) ? (await search.causes(of, limit)).rows : undefined;
+  if (search.summary().lacksIndex) throw missingIndex();
+  const runs = verb === 'retry' && (id === undefined || !(await deadLetters.isOutdated(id)));
+  const orders = runs && of ? await ordersOf(search, of, causes, limit) : [];
+  const counted = causes
+    ? lettersIn(causes)
+    : of &&
+      ('group' in of
+        ? (await search.countDeadLetterGroup(of, 2 ** 30)).count
+        : await deadLetters.count(of));
+  const count = Math.min(counted ?? 0, limit);
+  return { of, count, listedGroups: isListed ? (causes ?? []) : undefined, orders };
+}
+
+/** Asks on a terminal. Without one, a discard by filter needs `--yes`. @throws UsageError */
+async function confirmDiscard(call: Call, { count, listedGroups }: Selection): Promise<void> {
+  if (count === 0) return;
+  const isConfirmed = await confirm(call, () => [`This would discard ${lettersText(count)}.`]);
+  if (listedGroups && !call.flags.yes && !isConfirmed)
+    throw new UsageError(
+      `this would discard ${lettersText(count)}, which cannot be undone; add --yes to confirm`,
+    );
+}
+
+const outOfOrderOf = ({ orders }: Selection) => (orders.length > 0 ? orders : undefined);
+
+function dryRunText(selection: Selection, json: boolean | undefined): string {
+  const { count: selected, listedGroups } = selection;
+  if (!json) return `${lettersText(selected)} selected. Nothing was changed.`;
+  const groups = listedGroups?.map(groupJson);
+  return JSON.stringify({ deadLetters: { selected, groups, outOfOrder: outOfOrderOf(selection) } });
+}
+
+const leftText = (id: string, key: string, why: string, json: boolean | undefined): string =>
+  json ? JSON.stringify({ left: { id, key, why } }) : `${id} left: ${why}`;
+
+export const retryOrDiscard =
+  (verb: DeadLetterAction): Runner =>
+  (call, { print, say }) => {
+    const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
+    const id = 'groupId' in choice ? undefined : choice.id;
+    return async ({ deadLetters }, { system, config }) => {
+      const search = await deadLetters.search();
+      const batch = { id: system.randomId(), untilMs: await search.fetchNowMs() };
+      if ('query' in choice)
+        await deadLetters.checkProject(call.flags.subscription, choice, 'change');
+      const selection = await readSelection(deadLetters, search, { verb, choice, limit, id });
+      const { of, count: selected, listedGroups, orders } = selection;
+      if (!json)
+        for (const line of [
+          ...(listedGroups ? discardLines(listedGroups, search.nowMs()) : []),
+          ...orderLines(orders, locationOf(config, call.flags)),
+        ])
+          print(line);
+      if (call.flags['dry-run']) {
+        print(dryRunText(selection, json));
+        return 0;
+      }
+      if (verb === 'discard') await confirmDiscard(call, selection);
+      const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
+      if (of)
+        await deadLetters.resolve(verb, {
+          of,
+          limit,
+          batch: id === undefined ? batch : undefined,
+          onResult(letter, result) {
+            counts[result.kind] += 1;
+            say(`${Object.values(counts).reduce((sum, count) => sum + count)} of ${selected}`);
+            if (result.kind === 'left')
+              print(leftText(letter.id, letter.record.key, result.why, json));
+          },
+        });
+      const outOfOrder = outOfOrderOf(selection);
+      print(
+        json
+          ? JSON.stringify({ deadLetters: { selected, ...counts, outOfOrder } })
+          : summaryOf(selected, counts),
+      );
+      return counts.left > 0 || (id !== undefined && selected === 0) ? 1 : 0;
+    };
+  };
+
+function summaryOf(
+  selected: number,
+  {
+    requested,
+    published,
+    discarded,
+    left,
+  }: Record<'requested' | 'published' | 'discarded' | 'left', number>,
+) {
+  if (selected === 0) return 'No dead letter matches.';
+  return [
+    requested > 0 &&
+      `Requested the retry of ${lettersText(requested)}; \`dead-letters groups\` shows how many are still being retried.`,
+    published > 0 && `Published ${lettersText(published)} again.`,
+    discarded > 0 && `Discarded ${lettersText(discarded)}.`,
+    left > 0 && `Left ${lettersText(left)}.`,
+    requested + published + discarded + left === 0 &&
+      'Nothing was changed: the selected dead letters changed meanwhile.',
+  ]
+    .filter(Boolean)
+    .join(' ');
+}

@@ -1,0 +1,40 @@
+import type { DeadLetterSearch } from '../../operator/dead-letters/search.ts';
+import type { Operator } from '../../operator/operator.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import { invalid } from '../../shared/core/errors.ts';
+import type { CauseRange } from '../../shared/failures/dead-letters/causes.ts';
+import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
+import type { Invocation } from '../command-line/invocation.ts';
+import type { Choice } from './input.ts';
+
+export type Call = Invocation<'dead-letters'>;
+/** `say` reports progress on a terminal. */
+export type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
+/**
+ * Validates the command line before any connection is opened. Returns a function that runs the verb
+ * and resolves to the exit code.
+ */
+export type Runner = (
+  call: Call,
+  output: Output,
+) => (
+  operator: Operator,
+  runtime: Pick<OpenRuntime, 'system' | 'log' | 'config'>,
+  warnIfUnused: () => Promise<void>,
+) => Promise<number>;
+
+export const missingIndex = () =>
+  invalid('an index of ptk-dead-letters is missing or still being built; doctor prints the fix');
+
+/**
+ * Resolves a choice to the dead letters to act on; `undefined` if the group has no dead letters.
+ */
+export async function targetOf(
+  search: DeadLetterSearch,
+  choice: Choice,
+): Promise<DeadLetterSelection | CauseRange | undefined> {
+  if (!('groupId' in choice)) return choice;
+  const range = await search.findGroup(choice.groupId);
+  if (search.summary().lacksIndex) throw missingIndex();
+  return range;
+}
