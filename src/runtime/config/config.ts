@@ -269,16 +269,14 @@ export function configOf(program: Program, environment: Environment, overrides: 
     program,
     Object.fromEntries(variables.map((name) => [name, environment[name]])),
   );
-  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC } = settings;
+  const { GOOGLE_CLOUD_PROJECT: projectId } = settings;
   const { PUSH_AUDIENCE: audience, PUSH_ACCOUNT: account } = settings;
   const { numbering = 'outbox' } = overrides;
   const emulation = emulationOf(environment, preset.setsUpEmulator);
   const { emulators, isEmulated, isLocal, takesShortcuts } = emulation;
-  const full = (topic: string) => fullTopicName(topic, projectId);
   const given = overrides.queues?.length ? overrides.queues : listOf(settings.TASK_QUEUES);
   // The queues of these functions only wake them, and take no delayed message.
   const queues = hasSink(program) ? [] : given;
-  const { release, releaseToken } = releaseOf(settings, overrides);
   // `connect` takes its database from its options alone.
   const postgres =
     overrides.postgres ??
@@ -289,7 +287,6 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const hasQueue = isLocal
     ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
     : queues.length > 0;
-  const checksRelease = !preset.isDeployedRelease && !takesShortcuts && !environment.GAE_SERVICE;
   const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   const lacksDatabase =
@@ -362,53 +359,83 @@ export function configOf(program: Program, environment: Environment, overrides: 
           hasQueue: given.length > 0 && settings.SUBSCRIPTION !== '' && !lacksDatabase,
         }
       : { queues: taskQueues, hasQueue },
-    delays: {
-      queues: taskQueues,
-      /** The queues set by a variable or an option. */
-      namedQueues: queues,
-      /** Whether it can create Cloud Tasks for its own messages. */
-      hasQueue,
-      /** Whether a delayed message waits in the database, for a timer or a tick. */
-      storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
-      /** These get no new tasks, but their old tasks are still released. */
-      drainingQueues: listOf(settings.DRAINING_QUEUES),
-      finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
-      targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
-      release,
-      releaseToken,
-      /**
-       * Whether the release service leaves the check of tokens to the platform. Our App Engine app
-       * is public, and shares its Terraform settings with the release function.
-       */
-      trustsPlatform:
-        releaseToken === 'platform' &&
-        ('url' in release || settings.DRAINING_RELEASE_URL !== '') &&
-        !environment.GAE_SERVICE,
-      /**
-       * Whether it creates the tasks that publishers did not create: never on Google Cloud for an
-       * emulator's data, nor in a `connect` without queues.
-       */
-      mayCreateTasks:
-        !emulation.lacksTasksEmulator &&
-        (queues.length > 0 ||
-          !preset.hasTimers ||
-          (Boolean(emulators.tasks) && !emulation.isProduction)),
-      /**
-       * App Engine removes its own headers from outside requests, so there they prove that a task
-       * is calling.
-       */
-      isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
-      /** Whether its release service is deployed elsewhere on Google Cloud. */
-      checksRelease,
-      /** Whether, in addition, this program's database was not set explicitly. */
-      mayMissRelease:
-        checksRelease && !isPostgres && !environment.FIRESTORE_DATABASE && !overrides.firestore,
-      /** The URL of the public keys for task tokens, if they are not Google's. */
-      certsUrl:
-        (preset.isDeployedRelease || isEmulated) && emulators.tasks
-          ? `http://${emulators.tasks}/oauth2/v3/certs`
-          : undefined,
-    },
+    delays: delaysOf(
+      { preset, settings, environment, overrides, emulation, isPostgres },
+      { named: queues, used: taskQueues, hasQueue },
+    ),
+  };
+}
+
+interface ConfigSources {
+  readonly preset: Preset;
+  readonly settings: Settings;
+  readonly environment: Environment;
+  readonly overrides: Overrides;
+  readonly emulation: ReturnType<typeof emulationOf>;
+  readonly isPostgres: boolean;
+}
+
+/** `named` come from a variable or an option. `used` adds the default queue of local development. */
+interface DelayQueues {
+  readonly named: readonly string[];
+  readonly used: readonly string[];
+  readonly hasQueue: boolean;
+}
+
+/** Where delayed messages wait, and which service releases them. */
+function delaysOf(sources: ConfigSources, { named: queues, used, hasQueue }: DelayQueues) {
+  const { preset, settings, environment, overrides, emulation, isPostgres } = sources;
+  const { emulators, isEmulated, takesShortcuts } = emulation;
+  const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC } = settings;
+  const full = (topic: string) => fullTopicName(topic, projectId);
+  const { release, releaseToken } = releaseOf(settings, overrides);
+  const checksRelease = !preset.isDeployedRelease && !takesShortcuts && !environment.GAE_SERVICE;
+  return {
+    queues: used,
+    /** The queues set by a variable or an option. */
+    namedQueues: queues,
+    /** Whether it can create Cloud Tasks for its own messages. */
+    hasQueue,
+    /** Whether a delayed message waits in the database, for a timer or a tick. */
+    storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
+    /** These get no new tasks, but their old tasks are still released. */
+    drainingQueues: listOf(settings.DRAINING_QUEUES),
+    finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
+    targets: preset.allowsAnyTarget ? ('any' as const) : listOf(settings.TARGET_TOPICS).map(full),
+    release,
+    releaseToken,
+    /**
+     * Whether the release service leaves the check of tokens to the platform. Our App Engine app
+     * is public, and shares its Terraform settings with the release function.
+     */
+    trustsPlatform:
+      releaseToken === 'platform' &&
+      ('url' in release || settings.DRAINING_RELEASE_URL !== '') &&
+      !environment.GAE_SERVICE,
+    /**
+     * Whether it creates the tasks that publishers did not create: never on Google Cloud for an
+     * emulator's data, nor in a `connect` without queues.
+     */
+    mayCreateTasks:
+      !emulation.lacksTasksEmulator &&
+      (queues.length > 0 ||
+        !preset.hasTimers ||
+        (Boolean(emulators.tasks) && !emulation.isProduction)),
+    /**
+     * App Engine removes its own headers from outside requests, so there they prove that a task
+     * is calling.
+     */
+    isOnAppEngine: preset.isDeployedRelease || Boolean(environment.GAE_SERVICE),
+    /** Whether its release service is deployed elsewhere on Google Cloud. */
+    checksRelease,
+    /** Whether, in addition, this program's database was not set explicitly. */
+    mayMissRelease:
+      checksRelease && !isPostgres && !environment.FIRESTORE_DATABASE && !overrides.firestore,
+    /** The URL of the public keys for task tokens, if they are not Google's. */
+    certsUrl:
+      (preset.isDeployedRelease || isEmulated) && emulators.tasks
+        ? `http://${emulators.tasks}/oauth2/v3/certs`
+        : undefined,
   };
 }
 

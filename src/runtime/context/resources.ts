@@ -230,6 +230,69 @@ export function createResources(
     );
   };
 
+  const safeSettingsFor = (topic: string) =>
+    safeSubscription(fullTopicName(topic, projectId) === deadLetters);
+
+  const warnOfMissingPush = (
+    name: string,
+    of: string | undefined,
+    { suggested }: ForPush,
+  ): void => {
+    const flags = `${safeSettingsFor(of ?? shortName(name)).flags} ${pushDeadline.flags}`;
+    const command = gcloud.createSubscription(name, of ?? 'TOPIC', flags, suggested);
+    const fix = isLocal ? 'the topic option of receive' : `\`${command}\``;
+    // A function's trigger has a subscription under a generated name.
+    log[platform.isFunction || !suggested ? 'debug' : 'warn'](
+      { subscription: name },
+      `the subscription does not exist, ${unchecked}; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
+    );
+  };
+
+  /** @returns `KnownSubscription.absentMs` @throws NOT_FOUND if this runtime may create nothing */
+  const createMissing = async (
+    name: string,
+    of: string | undefined,
+    readClock: (() => Promise<number>) | undefined,
+    forPush: ForPush | undefined,
+  ): Promise<number> => {
+    const wanted = of ?? shortName(name);
+    const { fields, flags } = safeSettingsFor(wanted);
+    if (!mayCreate)
+      throw missing(`subscription ${name}`, gcloud.createSubscription(name, of ?? 'TOPIC', flags));
+    const push = forPush?.create && {
+      ...pushDeadline.fields,
+      pushConfig: pushConfigOf(await forPush.create()),
+    };
+    await topic(wanted, () => {
+      if (of === undefined)
+        log.info(
+          { subscription: name },
+          `created the topic ${wanted}, because the subscription names no topic; to read another topic, set the option topic`,
+        );
+    });
+    const beforeMs = (await readClock?.()) ?? 0;
+    const settings = { ...fields, ...push };
+    // In manual time a back-off would not end by itself.
+    if (emulator && 'advance' in emulator.time) delete settings.retryPolicy;
+    const fullTopic = fullTopicName(wanted, projectId);
+    const creating = createSubscription(fullTopic, name, settings).then(() => true);
+    const isCreated = await created(`subscription ${name}`, creating);
+    createdSubscriptions.add(name);
+    return isCreated ? beforeMs : 0;
+  };
+
+  const warnOfDeniedRead = (name: string, forPush: ForPush | undefined): void => {
+    // A function starts before its subscription and the grant on it, and looks again at a push.
+    const isEarly = preset.isFunction && forPush?.suggested !== undefined;
+    if (hasWarnedOfViewer || isEarly) return;
+    hasWarnedOfViewer = true;
+    const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;
+    log.warn(
+      { subscription: name },
+      `this account may not read the subscription, ${unchecked}; ${fix}`,
+    );
+  };
+
   const dispatchLimits = new Map<string, number | undefined>();
 
   const checkQueue = async (name: string, parent: string): Promise<void> => {
@@ -320,62 +383,15 @@ export function createResources(
         ? readSubscription(name)
         : lookUps.optional(`subscription ${name}`, metadataOf(name)));
       if (found === 'unavailable') return found;
+      if (found === 'missing' && forPush && !wouldCreate) {
+        warnOfMissingPush(name, of, forPush);
+        return undefined;
+      }
       if (found === 'missing') {
-        const wanted = of ?? shortName(name);
-        const fullTopic = fullTopicName(wanted, projectId);
-        const { fields, flags } = safeSubscription(fullTopic === deadLetters);
-        const topicOrUnknown = of ?? 'TOPIC';
-        if (forPush && !wouldCreate) {
-          const { suggested } = forPush;
-          const command = gcloud.createSubscription(
-            name,
-            topicOrUnknown,
-            `${flags} ${pushDeadline.flags}`,
-            suggested,
-          );
-          const fix = isLocal ? 'the topic option of receive' : `\`${command}\``;
-          // A function's trigger has a subscription under a generated name.
-          log[platform.isFunction || !suggested ? 'debug' : 'warn'](
-            { subscription: name },
-            `the subscription does not exist, ${unchecked}; unless an Eventarc trigger delivers the messages, ${fix} creates it`,
-          );
-          return undefined;
-        }
-        if (!mayCreate)
-          throw missing(
-            `subscription ${name}`,
-            gcloud.createSubscription(name, topicOrUnknown, flags),
-          );
-        const push = forPush?.create && {
-          ...pushDeadline.fields,
-          pushConfig: pushConfigOf(await forPush.create()),
-        };
-        await topic(wanted, () => {
-          if (of === undefined)
-            log.info(
-              { subscription: name },
-              `created the topic ${wanted}, because the subscription names no topic; to read another topic, set the option topic`,
-            );
-        });
-        const beforeMs = (await readClock?.()) ?? 0;
-        const settings = { ...fields, ...push };
-        // In manual time a back-off would not end by itself.
-        if (emulator && 'advance' in emulator.time) delete settings.retryPolicy;
-        const creating = createSubscription(fullTopic, name, settings).then(() => true);
-        if (await created(`subscription ${name}`, creating)) absentMs = beforeMs;
-        createdSubscriptions.add(name);
+        absentMs = await createMissing(name, of, readClock, forPush);
         found = await readSubscription(name);
       }
-      // A function starts before its subscription and the grant on it, and looks again at a push.
-      const isEarly = preset.isFunction && forPush?.suggested !== undefined;
-      if (found === 'denied' && !hasWarnedOfViewer && !isEarly) {
-        hasWarnedOfViewer = true;
-        const fix = `\`${gcloud.grant('pubsub.viewer')}\` grants the permission`;
-        log.warn(
-          { subscription: name },
-          `this account may not read the subscription, ${unchecked}; ${fix}`,
-        );
-      }
+      if (found === 'denied') warnOfDeniedRead(name, forPush);
       if (typeof found === 'string') return undefined;
       if (of !== undefined && found.topic !== fullTopicName(of, projectId))
         throw invalid(
