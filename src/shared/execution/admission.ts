@@ -240,10 +240,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     if (isIsolated) releases.push(await isolate(wanted === 'required', revoke));
     releases.push(occupy());
 
-    const toRecord = holds.filter(
-      ({ phase, recordsStart, isLastAttempt }) =>
-        (isIsolated && isLastAttempt) ||
-        (phase && (phase !== 'queued' || isSuspect || (recordsStart && isSingle))),
+    const toRecord = holds.filter((hold) =>
+      mustRecordStart(hold, { isIsolated, isSuspect, isSingle }),
     );
     if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire)))
       return notStarted;
@@ -254,8 +252,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     }
     if (takesTurns && !isQueued) takesTurns.turn = turns().enter();
     else if (takesTurns && !(await waitForTurn(takesTurns, false))) return notStarted;
-    // The crash of a batch counts for none of its messages, so they can share a batch again.
-    const started = isIsolated ? 'isolated' : isSingle ? undefined : 'queued';
+    const started = phaseAtStart({ isIsolated, isSingle });
     const record = (hold: Hold) => {
       hold.phase = undefined;
       recorded.push(hold);
@@ -391,6 +388,26 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
       });
     },
   };
+}
+
+/** How a handler call is about to run. `isSingle`: the call has one message, and is no batch. */
+interface CallMode {
+  readonly isIsolated: boolean;
+  readonly isSuspect: boolean;
+  readonly isSingle: boolean;
+}
+
+/** Whether the record must say that the handler has started, so that a crash is counted correctly. */
+function mustRecordStart(hold: Hold, { isIsolated, isSuspect, isSingle }: CallMode): boolean {
+  if (isIsolated && hold.isLastAttempt) return true;
+  if (!hold.phase) return false;
+  return hold.phase !== 'queued' || isSuspect || (hold.recordsStart && isSingle);
+}
+
+/** The crash of a batch counts for none of its messages, so they can share a batch again. */
+function phaseAtStart({ isIsolated, isSingle }: Omit<CallMode, 'isSuspect'>): Phase | undefined {
+  if (isIsolated) return 'isolated';
+  return isSingle ? undefined : 'queued';
 }
 
 /** A first run without a phase is recorded as started, so waiting could cost it an attempt. */

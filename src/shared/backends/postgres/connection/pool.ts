@@ -65,6 +65,19 @@ const limitsOf = memoized((owner: Owner, idleMs: number, checkMs: number) => {
   };
 });
 
+type TransactionPhase = 'begin' | 'work' | 'commit';
+
+/** The error of a transaction that failed with `error`, and whose connection was lost with `loss`. */
+function errorAfterLoss(loss: unknown, phase: TransactionPhase, error: unknown): unknown {
+  if (sqlStateOf(loss) === sqlState.idleInTransaction) return idleError(loss);
+  if (phase !== 'commit') return postgresStoreError(loss);
+  return new ToolkitError(
+    'STORE_UNAVAILABLE',
+    `Postgres: the commit may or may not have been applied: ${textOf(error)}`,
+    error,
+  );
+}
+
 /**
  * The driver for a `pg.Pool`. The user's code runs on that pool. The toolkit's statements run on
  * its own pool with the same options: a handler that holds the user's last connection may be
@@ -258,7 +271,7 @@ export function poolDriver(
       return undoing.length > 0 ? executeAll(client, undoing, false).catch(rollBack) : rollBack();
     };
 
-    let phase: 'begin' | 'work' | 'commit' = 'begin';
+    let phase: TransactionPhase = 'begin';
     let backend = isHandler ? canceller.directBackendOf(client) : undefined;
     try {
       const identifies = isHandler && !backend;
@@ -294,14 +307,7 @@ export function poolDriver(
       const rollback = send<unknown>(undo, rollbackTimeoutMs).catch(onError);
       if (backend) isReusable = await canceller.cancelIfSlow(backend, rollback);
       await rollback;
-      if (sqlStateOf(loss) === sqlState.idleInTransaction) throw idleError(loss);
-      if (phase === 'commit' && loss)
-        throw new ToolkitError(
-          'STORE_UNAVAILABLE',
-          `Postgres: the commit may or may not have been applied: ${textOf(error)}`,
-          error,
-        );
-      if (loss) throw postgresStoreError(loss);
+      if (loss) throw errorAfterLoss(loss, phase, error);
       // After a failover this connection may lead to a read-only server for as long as it is in
       // use. A new one finds the primary.
       if (isOutage(sqlStateOf(error))) onError(error);
