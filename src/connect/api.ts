@@ -119,7 +119,7 @@ export type ConnectOptions<Transaction = FirestoreTransaction> = Hooks & {
   /**
    * Deletes the counters and cursors of streams that have been idle for this many days. A stream
    * with parked, blocked, delayed or unpublished messages is kept, and a stream that continues
-   * later stays in order. Set it only once all publishers and subscribers run this version.
+   * later stays in order. Set it only once all publishers and subscribers run 0.4.0 or later.
    * @default streams are kept forever
    */
   readonly streamRetentionDays?: number | undefined;

@@ -343,7 +343,7 @@ const fifoFlags = {
   force: {
     type: 'boolean',
     about:
-      'take the stream from the process that holds it, whose handler may already have had its effect; also skip a message that is not lost. With skip --all it only allows a skip directly after another',
+      'take the stream from the process that holds it, whose handler may already have had its effect',
   },
   details: {
     type: 'boolean',
@@ -353,6 +353,14 @@ const fifoFlags = {
   yes,
   ...databaseFlags,
   json,
+} as const satisfies Flags;
+
+const skipFlags = {
+  ...fifoFlags,
+  force: {
+    ...fifoFlags.force,
+    about: `${fifoFlags.force.about}; also skip a message that is not lost. With --all or --cause it only allows a skip directly after another`,
+  },
 } as const satisfies Flags;
 
 const delayFlags = {
@@ -1081,19 +1089,22 @@ Exit code 0: done, or a preview; 1: it refused, or records were left; 2: it coul
         '[stream]',
         `Diverted streams, and those blocked after a restore, are resumed together only with --cause. ${bulkNotes}`,
       ),
-      skip: fifoVerb(
-        'skips the next sequence number; its message becomes a dead letter',
-        ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force', 'yes'],
-        [
-          ['pubsub-toolkit streams skip order-17 --number 4', 'continue with sequence number 5'],
+      skip: {
+        ...fifoVerb(
+          'skips the next sequence number; its message becomes a dead letter',
+          ['number', 'all', 'cause', 'dry-run', 'dead-letter-topic', 'force', 'yes'],
           [
-            'pubsub-toolkit streams skip --cause 3fa9c1d2e4b5 --dry-run',
-            'preview a skip in each stream of a group',
+            ['pubsub-toolkit streams skip order-17 --number 4', 'continue with sequence number 5'],
+            [
+              'pubsub-toolkit streams skip --cause 3fa9c1d2e4b5 --dry-run',
+              'preview a skip in each stream of a group',
+            ],
           ],
-        ],
-        '[stream]',
-        `For many streams it skips one message in each, for one consumer, and only messages that have used up their attempts. ${bulkNotes}`,
-      ),
+          '[stream]',
+          `For many streams it skips one message in each, for one consumer, and only messages that have used up their attempts. ${bulkNotes}`,
+        ),
+        flags: skipFlags,
+      },
       reset: fifoVerb(
         'moves a stream to the start of a new epoch, or past a sequence number',
         ['epoch', 'to', 'force', 'yes'],

@@ -5,10 +5,8 @@ import type { SlotSharing } from './slot-sharing.ts';
 
 /** The toolkit's source of time. `system.clock` is the real clock. */
 export type Clock = {
-  /**
-   * Wall-clock time in ms since the Unix epoch. It is never compared with timestamps written by a
-   * store.
-   */
+  // A database has its own clock, so never compare this time with a timestamp of the database.
+  /** The current time, in ms since the Unix epoch. */
   nowMs(): number;
   /** Monotonic time in ms, used to track lease expiry locally. */
   monotonicMs(): number;
