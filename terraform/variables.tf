@@ -52,7 +52,19 @@ variable "enable_apis" {
 # --- what -------------------------------------------------------------------
 
 variable "routes" {
-  description = "Routes by name. Each route delivers the messages of `topic` to the HTTPS `url` once, in order and when they are due. Both attributes are required. See [Routes](#routes)."
+  description = <<-EOT
+    [Routes](#routes) by name. Each route delivers the messages of a topic to an HTTPS service once, in order and when they are due.
+
+    - `topic`: A short name creates the topic, without `name_prefix`. A full name refers to an existing topic. Several routes can share a topic.
+    - `url`: The sink. Unlike the other attributes, it may be unknown until the apply, as the `uri` of a new service is. Moving an existing route to such a URL [takes two applies](#values-that-the-plan-does-not-know).
+    - `service`: The [private Cloud Run service](../docs/functions.md#private-sinks) behind the URL, by short or full name. The route gets `roles/run.invoker` and sends an OIDC token. Terraform must be allowed to read the service's project.
+    - `create_topic`: Set to false if a topic with that short name exists.
+    - `filter`: A Pub/Sub filter of up to 256 bytes.
+    - `concurrency`: The most sink calls at once, from 1 to 10,000.
+    - `rate_per_second`: The most sink calls per second, from 0.01 to 10,000.
+    - `timeout_seconds`: How long a sink call may take, from 1 to 300. The function's timeout, the ack deadline and the deadline of scheduled calls are 40 seconds longer.
+    - `settings`: Other [environment variables](../docs/reference/settings.md), such as `{ ERROR_DETAILS = "on" }`.
+  EOT
   type = map(object({
     topic           = string
     url             = string
@@ -119,7 +131,17 @@ variable "routes" {
 }
 
 variable "features" {
-  description = "Features to deploy. The default is deduplication on Firestore, with alerts. Beside `routes`, `dedup` also needs `keep_dedup`, unless [another input configures the function](#add-a-route-to-a-deployment). `stored_retries` gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with enable_apis = false and no release service. A route always has a queue. `route_relay = false` deploys [routes without the relay](#routes-without-the-relay) and its publisher grants."
+  description = <<-EOT
+    Features to deploy.
+
+    - `dedup`: The dedup function.
+    - `delay`: The delay function, its queues and its release service.
+    - `fifo`: The fifo function.
+    - `observability`: Alerts and a dashboard.
+    - `stored_retries`: Gives dedup and fifo a queue, so that they store failed messages instead of nacking them. It is on by default, except with `enable_apis = false` and no release service. A route always has a queue.
+    - `keep_dedup`: Keeps the dedup function beside `routes`. Not needed if [another input configures the function](#add-a-route-to-a-deployment).
+    - `route_relay`: Set to false for [routes without the relay](#routes-without-the-relay) and its publisher grants.
+  EOT
   type = object({
     dedup          = optional(bool, true)
     delay          = optional(bool, false)
@@ -133,7 +155,13 @@ variable "features" {
 }
 
 variable "topics" {
-  description = "Existing input topics, by short or full name: `final` for dedup and fifo, `fifo` for fifo only, and `delayed` for delay. If omitted, `final` and `delayed` are created, and `fifo` uses `final`."
+  description = <<-EOT
+    Existing input topics, by short or full name.
+
+    - `final`: The input of dedup and fifo. It is created if omitted.
+    - `fifo`: A separate input for fifo. The default is `final`.
+    - `delayed`: The input of delay. It is created if omitted.
+  EOT
   type = object({
     final   = optional(string)
     fifo    = optional(string)
@@ -148,7 +176,12 @@ variable "topics" {
 }
 
 variable "sinks" {
-  description = "Where each function delivers messages: `topic:NAME` (short or full), `https://…`, or `module:./PATH` in the archive. Null creates an output topic; subscribe to it before you publish."
+  description = <<-EOT
+    Where each function delivers messages: `topic:NAME` (short or full), `https://…`, or `module:./PATH` in the archive. Null creates an output topic; subscribe to it before you publish.
+
+    - `dedup`: The sink of the dedup function.
+    - `fifo`: The sink of the fifo function.
+  EOT
   type = object({
     dedup = optional(string)
     fifo  = optional(string)
@@ -176,7 +209,17 @@ variable "sink_services" {
 }
 
 variable "subscription" {
-  description = "Settings of the functions' push subscriptions. A message is dead-lettered after `max_delivery_attempts`; the fifo subscription uses `fifo.max_delivery_attempts`. A route has 100 attempts, and derives its ack deadline from its timeout. `retain_acked_messages` also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored."
+  description = <<-EOT
+    Settings of the functions' push subscriptions.
+
+    - `ack_deadline_seconds`: From 10 to 600. A route derives its ack deadline from its timeout instead.
+    - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
+    - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
+    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
+    - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600.
+    - `max_delivery_attempts`: A message is dead-lettered after this many deliveries. The fifo subscription uses `fifo.max_delivery_attempts`, and a route has 100.
+    - `dead_letter_retention_seconds`: How long the dead-letter subscriptions keep messages, from 10 minutes to 31 days.
+  EOT
   type = object({
     ack_deadline_seconds          = optional(number, 60)
     retention_seconds             = optional(number, 604800)
@@ -230,7 +273,21 @@ variable "dedup_backend" {
 }
 
 variable "cache" {
-  description = "The Memorystore instance and its network. `two_tier` puts the cache in front of Firestore, which remains authoritative. `network`, `subnetwork` and `vpc_connector` name existing resources; by default a network and connector are created. Set `connection_policy` to false if the network already has a policy for Valkey or Redis Cluster in the region. `memory_size_gb` and `tier` apply to Redis; `node_type` and `replica_count` apply to Valkey. See Size of the cache in the README."
+  description = <<-EOT
+    The Memorystore instance and its network. See [Size of the cache](#size-of-the-cache).
+
+    - `two_tier`: Puts the cache in front of Firestore, which remains authoritative.
+    - `network`: An existing network. By default, a network is created.
+    - `subnetwork`: An existing subnetwork of `network`. The default has the network's name.
+    - `connection_policy`: Set to false if the network already has a policy for Valkey or Redis Cluster in the region.
+    - `vpc_connector`: The full name of an existing connector. By default, a connector is created.
+    - `connector_cidr`: The address range of the connector that is created.
+    - `memory_size_gb`: Redis only: the size, from 1 to 300.
+    - `node_type`: Valkey only: the node type, which sets the size.
+    - `tier`: Redis only: `BASIC`, or `STANDARD_HA` for a replica.
+    - `version`: The default is `REDIS_7_2` or `VALKEY_8_0`.
+    - `replica_count`: Valkey only: the number of replicas, up to 5.
+  EOT
   type = object({
     two_tier          = optional(bool, false)
     network           = optional(string)
@@ -298,7 +355,12 @@ variable "cache" {
 # --- fifo -------------------------------------------------------------------
 
 variable "fifo" {
-  description = "`max_delivery_attempts` limits deliveries on the fifo subscription; 0 is unlimited. With FIFO_EARLY=nack it must be 0 or 100, because early messages use up attempts. `relay_topics` lists other existing topics that the outbox relay of fifo or a route may publish to."
+  description = <<-EOT
+    Settings for ordered delivery.
+
+    - `max_delivery_attempts`: Limits deliveries on the fifo subscription; 0 is unlimited. With `FIFO_EARLY=nack` it must be 0 or 100, because early messages use up attempts.
+    - `relay_topics`: Other existing topics that the outbox relay of fifo or a route may publish to.
+  EOT
   type = object({
     max_delivery_attempts = optional(number, 100)
     relay_topics          = optional(set(string), [])
@@ -319,7 +381,14 @@ variable "fifo" {
 # --- delay ------------------------------------------------------------------
 
 variable "delay" {
-  description = "`mode` selects whether tasks call a release service (`handler`) or publish directly (`handler-less`). `release` is `app_engine` or `function`. `draining_release` keeps the previous release service running after a switch. `target_topics` lists existing topics that messages may name in ptk-target, in addition to the topics of `routes`."
+  description = <<-EOT
+    Settings for delayed delivery.
+
+    - `mode`: Whether tasks call a release service (`handler`) or publish directly (`handler-less`).
+    - `release`: The release service: `app_engine` or `function`.
+    - `draining_release`: Keeps the previous release service running after a [switch](#switch-the-release-service).
+    - `target_topics`: Existing topics that messages may name in `ptk-target`, in addition to the topics of `routes`.
+  EOT
   type = object({
     mode             = optional(string, "handler")
     release          = optional(string, "app_engine")
@@ -355,7 +424,17 @@ variable "delay" {
 }
 
 variable "queues" {
-  description = "Cloud Tasks queues for delayed messages. Each dispatches at most 500 tasks a second; raise `count` for more. `draining` keeps additional queues that get no new tasks. Raise `generation` for new names, because a deleted queue's name is reserved for days. `region` applies only without App Engine. `max_concurrent_dispatches` is capped at the release service's capacity. After `max_attempts` failures (-1 is unlimited), a message is dead-lettered, or gets a new task if it has an id. `DELAY_MAX_ATTEMPTS` in `settings.release` overrides this limit."
+  description = <<-EOT
+    Cloud Tasks queues for delayed messages.
+
+    - `count`: The number of queues that get new tasks.
+    - `draining`: The number of additional queues that get no new tasks.
+    - `generation`: Raise it for new queue names, because a deleted queue's name is reserved for days.
+    - `region`: Applies only without App Engine. The default is the module's `region`.
+    - `max_dispatches_per_second`: For each queue, at most 500. Raise `count` for more.
+    - `max_concurrent_dispatches`: For each queue. It is capped at the release service's capacity.
+    - `max_attempts`: After this many failures (-1 is unlimited), a message is dead-lettered, or gets a new task if it has an id. `DELAY_MAX_ATTEMPTS` in `settings.release` overrides this limit.
+  EOT
   type = object({
     count                     = optional(number, 1)
     draining                  = optional(number, 0)
@@ -405,7 +484,16 @@ variable "queues" {
 }
 
 variable "app_engine" {
-  description = "The App Engine release service. Set `create` to false and give its `location` if the application exists; it can never be moved or deleted. `service` defaults to `default` in a new application and `release` in an existing one. Allow 10 `max_instances` per queue. `grant_default_account` grants build roles to PROJECT@appspot.gserviceaccount.com. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke."
+  description = <<-EOT
+    The App Engine release service.
+
+    - `create`: Set to false if the application exists, and give its `location`.
+    - `location`: The application's location. An application can never be moved or deleted.
+    - `service`: The default is `default` in a new application and `release` in an existing one.
+    - `instance_class`: `F1`, `F2`, `F4` or `F4_1G`.
+    - `max_instances`: Allow 10 for each queue.
+    - `grant_default_account`: Grants build roles to `PROJECT@appspot.gserviceaccount.com`. Disable it if that account was deleted, or if it already has the roles, which a destroy would revoke.
+  EOT
   type = object({
     create   = optional(bool, true)
     location = optional(string)
@@ -448,7 +536,16 @@ variable "app_engine" {
 # --- state ------------------------------------------------------------------
 
 variable "firestore" {
-  description = "The Firestore database. Set `create` to false to use an existing Native-mode database called `name`. Set `indexes` to false if `migrate --firestore` or another module manages the indexes and TTL policies. `location` defaults to the region. Without `delete_on_destroy`, a destroy keeps the database, and the next apply needs create = false or an import."
+  description = <<-EOT
+    The Firestore database.
+
+    - `create`: Set to false to use an existing Native-mode database.
+    - `name`: The name of the database.
+    - `indexes`: Set to false if `migrate --firestore` or another module manages the indexes and TTL policies.
+    - `location`: A region or multi-region. The default is the module's `region`.
+    - `delete_on_destroy`: Without it, a destroy keeps the database, and the next apply needs `create = false` or an import.
+    - `collection_prefix`: A prefix for the names of the toolkit's collections.
+  EOT
   type = object({
     create            = optional(bool, true)
     name              = optional(string, "pubsub-toolkit")
@@ -486,7 +583,15 @@ variable "firestore" {
 }
 
 variable "postgres" {
-  description = "An existing Cloud SQL for PostgreSQL database, in place of Firestore. Requires `connection_name` (PROJECT:REGION:INSTANCE) and `secret`, the short or full name of the Secret Manager secret that holds the URL. With `vpc_connector`, the deployables use the instance's private IP address. Run `pubsub-toolkit migrate` before you apply."
+  description = <<-EOT
+    An existing Cloud SQL for PostgreSQL database, in place of Firestore. Run `pubsub-toolkit migrate` before you apply.
+
+    - `connection_name`: The instance, as PROJECT:REGION:INSTANCE.
+    - `secret`: The short or full name of the Secret Manager secret that holds the URL.
+    - `secret_version`: The version of the secret: `latest`, a number or an alias.
+    - `schema`: The toolkit's own schema.
+    - `vpc_connector`: The full name of a connector. With it, the deployables use the instance's private IP address.
+  EOT
   type = object({
     connection_name = string
     secret          = string
@@ -531,7 +636,12 @@ variable "drained" {
 # --- deployables ------------------------------------------------------------
 
 variable "source_archives" {
-  description = "Paths of the deployment archives. The defaults are in dist/deploy, which the package includes and `npm run build` creates."
+  description = <<-EOT
+    Paths of the deployment archives. The defaults are in `dist/deploy`, which the package includes and `npm run build` creates.
+
+    - `functions`: The archive of the functions.
+    - `appengine`: The archive of the App Engine release service.
+  EOT
   type = object({
     functions = optional(string)
     appengine = optional(string)
@@ -556,7 +666,16 @@ variable "runtime" {
 }
 
 variable "functions" {
-  description = "Resources and limits of each function. `timeout_seconds` must not exceed subscription.ack_deadline_seconds, and does not apply to routes. `concurrency` is per instance. A route may use [fewer instances](#limits-of-a-route). When all instances are full, a delivery is rejected and counts as an attempt."
+  description = <<-EOT
+    Resources and limits of each function.
+
+    - `timeout_seconds`: Must not exceed `subscription.ack_deadline_seconds`. It does not apply to routes.
+    - `memory`: The memory of an instance. Large messages can need 500 MB.
+    - `cpu`: The CPUs of an instance. Less than 1 needs `concurrency = 1`.
+    - `concurrency`: The most requests at once in each instance.
+    - `max_instances`: When all instances are full, a delivery is rejected and counts as an attempt. A route may use [fewer instances](#limits-of-a-route).
+    - `ingress`: `ALLOW_INTERNAL_ONLY`, `ALLOW_INTERNAL_AND_GCLB` or `ALLOW_ALL`.
+  EOT
   type = object({
     timeout_seconds = optional(number, 60)
     # A process takes 140 MB, and up to 500 with as many of the largest messages as it has in hand at a time: 1G leaves room.
@@ -613,7 +732,14 @@ variable "functions" {
 }
 
 variable "settings" {
-  description = "Additional environment variables for each deployable, validated against settings.json. Variables that the module derives from other inputs cannot be set here."
+  description = <<-EOT
+    Additional environment variables, validated against `settings.json`. Variables that the module derives from other inputs cannot be set here.
+
+    - `dedup`: For the dedup function.
+    - `fifo`: For the fifo function.
+    - `delay`: For the delay function.
+    - `release`: For the release service.
+  EOT
   type = object({
     dedup   = optional(map(string), {})
     fifo    = optional(map(string), {})
@@ -637,7 +763,16 @@ variable "notification_channels" {
 }
 
 variable "alerts" {
-  description = "Alert thresholds: age of the oldest unacked message, task and message lateness (99th percentile), tasks per queue, failed requests in five minutes, cache memory use, and days without a dispatch from a non-empty queue (0 disables that alert)."
+  description = <<-EOT
+    Alert thresholds.
+
+    - `oldest_unacked_seconds`: The age of the oldest unacked message.
+    - `lateness_seconds`: The lateness of tasks and messages (99th percentile).
+    - `queue_depth`: The tasks in a queue.
+    - `failed_requests`: The failed requests in five minutes.
+    - `cache_memory_percent`: The memory use of the cache.
+    - `still_queue_days`: The days without a dispatch from a non-empty queue; 0 disables the alert.
+  EOT
   type = object({
     oldest_unacked_seconds = optional(number, 600)
     lateness_seconds       = optional(number, 60)

@@ -24,6 +24,9 @@ const documented = { '': grants, 'modules/library/': libraryGrants };
 export type Documented = keyof typeof documented;
 export const documentedModules = Object.keys(documented) as readonly Documented[];
 
+/** Object variables that take an output of another module, so that users set no attribute. */
+const passedWhole = ['release'];
+
 const blocksOf = (
   configurations: Configurations,
   module: Documented,
@@ -37,28 +40,47 @@ const blocksOf = (
       ),
     );
 
-/** Every variable of a module, with the attributes of each object variable below that variable. */
-function inputs(configurations: Configurations, module: Documented): readonly string[] {
-  return blocksOf(configurations, module, 'variable').flatMap(({ name, body }) => {
-    const type = String(body.type).replace(/^\$\{|\}$/g, '');
-    const isMap = type.startsWith('map(object(');
-    const isObject = isMap || type.startsWith('object(');
-    const needed = 'default' in body ? code(JSON.stringify(body.default)) : 'required';
-    const attributes = [
-      ...type.matchAll(/^\s*(\w+)\s*= optional\((\w+(?:\(\w+\))?)(?:, (.*))?\)$/gm),
-    ];
-    return [
-      row(
-        code(name),
-        isObject ? (isMap ? 'map of objects' : 'object') : code(type),
-        isObject ? '' : needed,
-        String(body.description),
-      ),
-      ...attributes.map(([, attribute = '', of = '', value = 'null']) =>
-        row(code(`${name}${isMap ? '[…]' : ''}.${attribute}`), code(of), code(value), ''),
-      ),
-    ];
+/** The attributes of an object type, which `terraform fmt` puts on one line each. */
+const attributesOf = (type: string) =>
+  [...type.matchAll(/^\s*(\w+)\s*= (.+)$/gm)].map(([, name = '', declared = '']) => {
+    const [, optional, value = 'null'] =
+      /^optional\((\w+(?:\(.*?\))?)(?:, (.*))?\)$/.exec(declared) ?? [];
+    return { name, type: optional ?? declared, preset: optional ? code(value) : 'required' };
   });
+
+/**
+ * The rows of a variable. The description of an object ends with a list that has one item for each
+ * attribute, and each item becomes a row.
+ * @throws Error if the list and the type have different attributes
+ */
+export function inputRows(name: string, body: Body): readonly string[] {
+  const type = String(body.type).replace(/^\$\{|\}$/g, '');
+  const isMap = type.startsWith('map(object(');
+  const isObject = isMap || type.startsWith('object(');
+  const [about = '', ...items] = String(body.description)
+    .trim()
+    .split(/\s*^- /m);
+  const preset = 'default' in body ? code(JSON.stringify(body.default)) : 'required';
+  if (!isObject) return [row(code(name), code(type), preset, about)];
+
+  const described = new Map(
+    items.map((item) => [/^`(\w+)`: /.exec(item)?.[1], item.replace(/^\S+ /, '')]),
+  );
+  const attributes = passedWhole.includes(name) ? [] : attributesOf(type);
+  const names = attributes.map((attribute) => attribute.name);
+  if (names.join() !== [...described.keys()].join())
+    throw new Error(`the description of var.${name} must list ${names.join(', ')}, in this order`);
+  return [
+    row(code(name), isMap ? 'map of objects' : 'object', '', about),
+    ...attributes.map((attribute) =>
+      row(
+        code(`${name}${isMap ? '[…]' : ''}.${attribute.name}`),
+        code(attribute.type),
+        attribute.preset,
+        described.get(attribute.name) ?? '',
+      ),
+    ),
+  ];
 }
 
 const outputs = (configurations: Configurations, module: Documented): readonly string[] =>
@@ -132,7 +154,9 @@ export function renderTerraformReadme(
 ): string {
   const rows = grantRows(configurations, documented[module], Object.values(documented).flat());
   const tables = {
-    inputs: inputs(configurations, module),
+    inputs: blocksOf(configurations, module, 'variable').flatMap(({ name, body }) =>
+      inputRows(name, body),
+    ),
     outputs: outputs(configurations, module),
     grants: rows,
   };

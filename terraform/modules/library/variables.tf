@@ -54,7 +54,12 @@ variable "enable_apis" {
 # --- messages ---------------------------------------------------------------
 
 variable "topics" {
-  description = "Topics by name. Set `create` to false for an existing topic, by short or full name. `publish`: whether the service may publish to it. An existing topic that the service only subscribes to needs no entry."
+  description = <<-EOT
+    Topics by name. An existing topic that the service only subscribes to needs no entry.
+
+    - `create`: Set to false for an existing topic, by short or full name.
+    - `publish`: Whether the service may publish to the topic.
+  EOT
   type = map(object({
     create  = optional(bool, true)
     publish = optional(bool, true)
@@ -86,7 +91,21 @@ variable "schemas" {
 }
 
 variable "subscriptions" {
-  description = "Subscriptions to create, by name. `push_path`: where `receive` is mounted; null for `subscribe`, which pulls. `ordering`: Pub/Sub's ordering keys; streams do not need it. `exactly_once`: Pub/Sub's exactly-once delivery, for pull subscriptions. `retain_acked_messages`: also keep acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored. `max_delivery_attempts`: Pub/Sub's own dead-letter policy; 0 leaves attempts to the library."
+  description = <<-EOT
+    Subscriptions to create, by name.
+
+    - `topic`: The short or full name of the topic.
+    - `push_path`: Where `receive` is mounted. Null for `subscribe`, which pulls.
+    - `filter`: A Pub/Sub filter of up to 256 bytes.
+    - `ordering`: Enables Pub/Sub's ordering keys. Streams do not need it.
+    - `exactly_once`: Enables Pub/Sub's exactly-once delivery, for pull subscriptions.
+    - `ack_deadline_seconds`: From 10 to 600.
+    - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
+    - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
+    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
+    - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600.
+    - `max_delivery_attempts`: The limit of Pub/Sub's own dead-letter policy; 0 leaves attempts to the library.
+  EOT
   type = map(object({
     topic                   = string
     push_path               = optional(string)
@@ -155,7 +174,12 @@ variable "subscriptions" {
 # --- the service ------------------------------------------------------------
 
 variable "service_account" {
-  description = "The account that the service runs as. Set `create` to false to use the existing account in `email`."
+  description = <<-EOT
+    The account that the service runs as.
+
+    - `create`: Set to false to use an existing account.
+    - `email`: The existing account.
+  EOT
   type = object({
     create = optional(bool, true)
     email  = optional(string)
@@ -170,7 +194,13 @@ variable "service_account" {
 }
 
 variable "endpoint" {
-  description = "Where pushes, tasks and the schedule reach the service: the name of a Cloud Run service in `region` (`cloud_run`, a literal), or an HTTPS origin (`url`). `grant_invoker`: false until a Cloud Run service that is deployed outside Terraform exists. Null for a service that only pulls."
+  description = <<-EOT
+    Where pushes, tasks and the schedule reach the service. Null for a service that only pulls.
+
+    - `cloud_run`: The name of a Cloud Run service in `region`, as a literal.
+    - `url`: An HTTPS origin, instead of `cloud_run`.
+    - `grant_invoker`: Set to false until a Cloud Run service that is deployed outside Terraform exists.
+  EOT
   type = object({
     cloud_run     = optional(string)
     url           = optional(string)
@@ -202,7 +232,13 @@ variable "cloud_run_depends_on" {
 }
 
 variable "schedule" {
-  description = "The Cloud Scheduler job that calls `ptk.work` at `path` of the `endpoint`. There is none without an endpoint; a service that always has CPU does not need it."
+  description = <<-EOT
+    The Cloud Scheduler job that calls `ptk.work`. There is none without an `endpoint`.
+
+    - `enabled`: A service that always has CPU does not need the job.
+    - `path`: Where `ptk.work` is mounted.
+    - `cron`: When the job runs.
+  EOT
   type = object({
     enabled = optional(bool, true)
     path    = optional(string, "/work")
@@ -225,7 +261,15 @@ variable "schedule" {
 # --- later ------------------------------------------------------------------
 
 variable "queues" {
-  description = "Cloud Tasks queues for delayed messages and for waking push subscriptions. Their tasks call `ptk.release` at /tasks/release of the `endpoint`. `count`: 0 for a worker that delays nothing or releases delayed messages itself; each queue dispatches 500 tasks a second at most. `draining`: further queues that get no new tasks. A new `generation` gives new names, since the name of a deleted queue stays taken for days."
+  description = <<-EOT
+    Cloud Tasks queues for delayed messages and for waking push subscriptions. Their tasks call `ptk.release` at `/tasks/release` of the `endpoint`.
+
+    - `count`: The number of queues that get new tasks. Set 0 for a worker that delays nothing or releases delayed messages itself.
+    - `draining`: The number of additional queues that get no new tasks.
+    - `generation`: Raise it for new queue names, because a deleted queue's name is reserved for days.
+    - `max_dispatches_per_second`: For each queue, at most 500. Raise `count` for more.
+    - `max_concurrent_dispatches`: For each queue, at most 5,000.
+  EOT
   type = object({
     count                     = optional(number, 1)
     draining                  = optional(number, 0)
@@ -276,7 +320,16 @@ variable "release" {
 # --- state ------------------------------------------------------------------
 
 variable "firestore" {
-  description = "The database. Set `create` to false to use an existing Native-mode database called `name`. Set `indexes` to false if `migrate --firestore` or another module manages the indexes and TTL policies of this database and `collection_prefix`. `location` defaults to the region. Without `delete_on_destroy`, a destroy keeps the database."
+  description = <<-EOT
+    The Firestore database.
+
+    - `create`: Set to false to use an existing Native-mode database.
+    - `name`: The name of the database.
+    - `indexes`: Set to false if `migrate --firestore` or another module manages the indexes and TTL policies of this database and `collection_prefix`.
+    - `location`: A region or multi-region. The default is the module's `region`.
+    - `delete_on_destroy`: Without it, a destroy keeps the database.
+    - `collection_prefix`: A prefix for the names of the toolkit's collections.
+  EOT
   type = object({
     create            = optional(bool, true)
     name              = optional(string, "pubsub-toolkit")
@@ -310,7 +363,14 @@ variable "firestore" {
 }
 
 variable "postgres" {
-  description = "An existing Cloud SQL for PostgreSQL database, in place of Firestore. Requires `connection_name` (PROJECT:REGION:INSTANCE) and `secret`, the short or full name of the Secret Manager secret that holds the URL. The service may connect to the instance and read the secret."
+  description = <<-EOT
+    An existing Cloud SQL for PostgreSQL database, in place of Firestore. The service may connect to the instance and read the secret.
+
+    - `connection_name`: The instance, as PROJECT:REGION:INSTANCE.
+    - `secret`: The short or full name of the Secret Manager secret that holds the URL.
+    - `secret_version`: The version of the secret: `latest`, a number or an alias.
+    - `schema`: The toolkit's own schema.
+  EOT
   type = object({
     connection_name = string
     secret          = string
@@ -350,7 +410,14 @@ variable "drained" {
 # --- alerts -----------------------------------------------------------------
 
 variable "alerts" {
-  description = "Creates alert policies on the service's gauges; null creates none. `notification_channels` are the full names of existing channels. The thresholds are the longest wait of a message, the age of the oldest outbox entry, and the length of a pause, by default 12 hours or half of the shortest retention."
+  description = <<-EOT
+    Creates alert policies on the service's gauges; null creates none.
+
+    - `notification_channels`: The full names of existing channels.
+    - `oldest_wait_seconds`: The threshold for the longest wait of a message.
+    - `outbox_age_seconds`: The threshold for the age of the oldest outbox entry.
+    - `paused_seconds`: The threshold for the length of a pause. The default is 12 hours, or half of the shortest retention if that is less.
+  EOT
   type = object({
     notification_channels = optional(list(string), [])
     oldest_wait_seconds   = optional(number, 3600)
