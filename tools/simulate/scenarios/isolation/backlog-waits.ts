@@ -3,7 +3,7 @@ import type { Outcome } from './outcome.ts';
 import { defaultCallMs, type Item, type Plan, type Setup, slotsOf } from './plan.ts';
 import type { Span } from './spans.ts';
 
-// Each term here is a sentence of "Isolation" in `docs/guarantees.md`.
+// Each term here is a sentence of `docs/reference/isolation.md`.
 
 /** A pull settles at least 200 messages a second, or parks them. */
 const settlingMs = 5;

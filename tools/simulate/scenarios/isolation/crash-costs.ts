@@ -14,7 +14,7 @@ import type { Outcome } from './outcome.ts';
 import { type Item, leaseMs, slotsOf } from './plan.ts';
 import { type Span, uncoveredMs } from './spans.ts';
 
-// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+// Each term and exception here is a sentence of `docs/reference/isolation.md`.
 
 const beyondLeaseMs = 5_000;
 

@@ -16,7 +16,7 @@ import type { Call, Outcome } from './outcome.ts';
 import { delayMs, type Item, leaseMs, slotsOf, timeoutMs } from './plan.ts';
 import { intersectionOf, type Span, uncoveredMs } from './spans.ts';
 
-// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+// Each term and exception here is a sentence of `docs/reference/isolation.md`.
 
 const boundMs = 10_000;
 

@@ -6,7 +6,7 @@ import type { Call, Life, Outcome } from './outcome.ts';
 import { leaseMs, slotsOf } from './plan.ts';
 import { bridged, coveredBy, intersectionOf, type Span, without } from './spans.ts';
 
-// Each term and exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+// Each term and exception here is a sentence of `docs/reference/isolation.md`.
 
 const boundMs = 15_000;
 /** A worker that no longer searches for streams finds them in a sweep within this time. */

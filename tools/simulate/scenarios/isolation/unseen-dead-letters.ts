@@ -5,7 +5,7 @@ import type { Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
 import { overlap, type Span } from './spans.ts';
 
-// Each exception here is a sentence of "Isolation" in `docs/guarantees.md`.
+// Each exception here is a sentence of `docs/reference/isolation.md`.
 
 /** How long a worker needs to store a message. */
 const storingMs = 2_000;
