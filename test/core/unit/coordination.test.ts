@@ -16,8 +16,8 @@ test('every kind of coordination record but the relay lease has its own prefix',
   expect([...new Set(prefixes)]).toEqual(prefixes);
 });
 
-test('the reference lists exactly the ids of the coordination records', () => {
-  const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+test('the page of stored formats lists exactly the ids of the coordination records', () => {
+  const page = readFileSync(new URL('../../../docs/internals/formats.md', import.meta.url), 'utf8');
   const listed = [...page.matchAll(/`ptk-relays\/(ptk-[^`]+)`/g)].map(([, prefix]) => prefix);
   expect(new Set(listed)).toEqual(new Set(prefixes));
 });

@@ -1,10 +1,10 @@
 import { readFileSync } from 'node:fs';
 
-const page = readFileSync(new URL('../../../docs/reference/formats.md', import.meta.url), 'utf8');
+const page = readFileSync(new URL('../../../docs/internals/formats.md', import.meta.url), 'utf8');
 const codeIn = (cell: string): string[] =>
   [...cell.matchAll(/`([^`]+)`/g)].map(([, code = '']) => code);
 
-/** The rows of the table of test vectors in `docs/reference/formats.md`, without its header. */
+/** The rows of the table of test vectors in `docs/internals/formats.md`, without its header. */
 export const idVectors = [
   ...page.slice(page.indexOf('## Test vectors')).matchAll(/^\| (.+) \| (.+) \| (.+) \|$/gm),
 ]
