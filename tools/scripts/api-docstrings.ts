@@ -50,6 +50,20 @@ export function summaryOf(doc: string): string {
   return [markdownOf(about), ...tags.map(sentenceOf)].filter(Boolean).join(' ');
 }
 
+/**
+ * The first sentence of a docstring, without an example after a colon and without references to the
+ * protocol, which is not in the package.
+ */
+export function firstSentenceOf(doc: string): string {
+  const line = parse(doc)
+    .about.replace(/:\n+- /g, ': ')
+    .replace(/\n- /g, '; ')
+    .replace(/\s+/g, ' ')
+    .replace(/ \(protocol [^)]*\)/g, '');
+  const [sentence = ''] = /^(?:`[^`]*`|[^`])*?(?:\.(?= |$)|$)/.exec(line) ?? [];
+  return markdownOf(sentence.replace(/: `[^`]*\([^`]*`\.?$/, '.'));
+}
+
 /** The text of a docstring's deprecation tag, on one line. */
 export const deprecationIn = (doc: string): string | undefined =>
   parse(doc)

@@ -1,10 +1,9 @@
 import { readFileSync } from 'node:fs';
 import { idsOnMainPage } from './api.ts';
-import { proseOf } from './api-docstrings.ts';
+import { firstSentenceOf, proseOf } from './api-docstrings.ts';
 import { entries } from './api-entries.ts';
-import { signatureOf, supportingTypesOf } from './api-signatures.ts';
 import { type Declaration, idOf, isType } from './api-sources.ts';
-import { code, codeBlock, paragraphs, table } from './markdown.ts';
+import { code, paragraphs, table } from './markdown.ts';
 import { numericOptionsTable, typesOnOptionsPage } from './reference-options.ts';
 import { optionTables } from './settings-read.ts';
 
@@ -16,33 +15,51 @@ const internalTypes =
     ' ',
   );
 
-/** The label of the list that names an export, or `undefined` if this page describes it. */
+/** The label of the list that names an export, or `undefined` if the export has a row. */
 function listOf(declaration: Declaration): string | undefined {
   const { name } = declaration;
-  if (internalTypes.includes(name))
-    return 'Internal types ([formats](formats.md) describes the stored records)';
+  if (internalTypes.includes(name)) return 'Internal types';
   if (typesOnOptionsPage.includes(name)) return 'Described under [options](options.md)';
-  return idsOnMainPage.has(idOf(declaration)) ? 'Described in the [main API](api.md)' : undefined;
+  if (idsOnMainPage.has(idOf(declaration))) return 'Described in the [main API](api.md)';
+  return isType(declaration) && descriptionOf(declaration) === '' ? 'Other types' : undefined;
 }
 
-function withSupportingTypes(declaration: Declaration, shown: Set<string>): string {
-  const signature = signatureOf(declaration);
+/** The features that no guide describes in full. Their whole docstrings are on the page. */
+const describedInFull = 'createIdempotent idempotencyKey createOnce createVersioned calendar'.split(
+  ' ',
+);
+
+const descriptionOf = ({ docs }: Declaration): string => firstSentenceOf(docs.find(Boolean) ?? '');
+
+function indexRow(declaration: Declaration): readonly string[] {
+  const { name } = declaration;
+  const link = `[${code(name)}](#${name.toLowerCase()})`;
+  return [describedInFull.includes(name) ? link : code(name), descriptionOf(declaration)];
+}
+
+/** The index of an entry point: its functions and values, and then its types. */
+function entrySection({ name, exported: everything }: (typeof entries)[number]): string {
+  const exported = everything.filter(({ deprecation }) => deprecation === undefined);
+  const described = exported.filter((each) => listOf(each) === undefined);
+  const labels = [...new Set(exported.flatMap((each) => listOf(each) ?? []))];
   return paragraphs(
-    signature,
-    ...supportingTypesOf(declaration.file, signature, shown).map((type) =>
-      withSupportingTypes(type, shown),
+    `### ${name}`,
+    table(['Export', 'Description'], described.filter((each) => !isType(each)).map(indexRow)),
+    table(['Type', 'Description'], described.filter(isType).map(indexRow)),
+    ...labels.map(
+      (label) => `${label}: ${namesOf(exported.filter((each) => listOf(each) === label))}.`,
     ),
   );
 }
 
-function exportSection(declaration: Declaration, shown: Set<string>): string {
-  const { name, docs } = declaration;
-  return paragraphs(
-    `### ${name}`,
-    codeBlock('ts', withSupportingTypes(declaration, shown)),
-    ...docs.map(proseOf),
+const featureSections = (): readonly string[] =>
+  entries.flatMap(({ name: entry, exported }) =>
+    exported
+      .filter(({ name }) => describedInFull.includes(name))
+      .map(({ name, docs }) =>
+        paragraphs(`### ${name}`, `Import from ${code(entry)}.`, ...docs.map(proseOf)),
+      ),
   );
-}
 
 const namesOf = (declarations: readonly Declaration[]): string =>
   declarations.map(({ name }) => code(name)).join(', ');
@@ -67,42 +84,15 @@ function introduction(): string {
   return text + marker;
 }
 
-/** `docs/reference/low-level-api.md`: every export that the main page leaves out. */
+/** `docs/reference/low-level-api.md`: the examples, and an index of every export. */
 export function renderLowLevelApi(): string {
-  const shown = new Set<string>();
-  const all = entries.map(({ name, exported: everything }) => {
-    const exported = everything.filter(({ deprecation }) => deprecation === undefined);
-    const described = exported.filter((each) => listOf(each) === undefined);
-    const labels = [...new Set(exported.flatMap((each) => listOf(each) ?? []))];
-    const lists = labels.map(
-      (label) => `${label}: ${namesOf(exported.filter((each) => listOf(each) === label))}.`,
-    );
-    return {
-      name,
-      lists,
-      values: described.filter((each) => !isType(each)),
-      types: described.filter(isType),
-    };
-  });
   const page = paragraphs(
     introduction(),
+    '## Standalone features',
+    ...featureSections(),
     '## All exports',
-    'A type that cannot be imported is shown once, where it is first used.',
-    table(
-      ['Import from', 'Functions and values'],
-      all
-        .filter(({ values }) => values.length > 0)
-        .map(({ name, values }) => [
-          `[${code(name)}](#entry-point-${shortNameOf(name)})`,
-          namesOf(values),
-        ]),
-    ),
-    ...all.flatMap(({ name, lists, values, types }) => [
-      `## Entry point ${shortNameOf(name)}`,
-      `Import from ${code(name)}.`,
-      ...lists,
-      ...[...values, ...types].map((each) => exportSection(each, shown)),
-    ]),
+    "The exports are listed by entry point. For signatures, members and full descriptions, see your editor or the package's `.d.ts` files.",
+    ...entries.map(entrySection),
     '## Numeric options',
     'A component takes these in its `options` member.',
     ...Object.entries(optionTables).flatMap(([name, options]) => [
@@ -115,6 +105,3 @@ export function renderLowLevelApi(): string {
   );
   return `${page}\n`;
 }
-
-/** Has no slash, for which GitHub and VitePress generate different anchors. */
-const shortNameOf = (entry: string): string => entry.replace(/^.*\//, '');

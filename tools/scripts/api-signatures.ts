@@ -1,45 +1,24 @@
 import { type SyntaxNode, textOf } from '../../test/rules/source.ts';
-import { deprecationIn } from './api-docstrings.ts';
 import { isExported } from './api-entries.ts';
 import {
   type Declaration,
   declarationOf,
-  docstringEnding,
   endOf,
   idOf,
   isType,
   listOf,
   startOf,
 } from './api-sources.ts';
-import { optionTables } from './settings-read.ts';
 
-/** Users only pass values of these types along, so the reference omits their members. */
-const opaqueTypes = ['Database'];
-
-/** A docstring with a deprecation tag, and all lines of the member below it. */
-const deprecatedMember =
-  /^( +)(\/\*\*(?:(?!\*\/)[\s\S])*@deprecated[\s\S]*?\*\/)\n\1(?:readonly )?(\w+).*(?:\n\1[ })>].*)*/gm;
-
-/** A declaration as in a `.d.ts` file, with option tables spelled out. */
+/** A declaration as in a `.d.ts` file. */
 export const signatureOf = (declaration: Declaration): string =>
   declaredAs(declaration)
-    .replace(
-      deprecatedMember,
-      (_, indent, doc, name) =>
-        `${indent}/* Deprecated: ${name}. ${deprecationIn(docstringEnding(doc))} */`,
-    )
     .replace(/\breadonly (?=\w+\??:)/g, '')
-    .replace(/(\?:(?: .*|(?:\n +\| .*)+))\s+\| undefined;$/gm, '$1;')
-    .replace(/Partial<Options<typeof (\w+)>>/g, (_, table: string) => {
-      const options = Object.keys(optionTables[table] ?? {}).map((name) => `${name}?: number`);
-      return `{ ${options.join('; ')} }`;
-    });
+    .replace(/(\?:(?: .*|(?:\n +\| .*)+))\s+\| undefined;$/gm, '$1;');
 
 function declaredAs({ name, file, node, overloads }: Declaration): string {
   const text = textOf(file);
   const slice = (from: unknown, to: number) => text.slice(startOf(from), to).trim();
-  if (opaqueTypes.includes(name))
-    return `${slice(node, startOf(node.typeAnnotation))} { /* internal */ };`;
   if (overloads.length > 0)
     return overloads.map((overload) => slice(overload, endOf(overload))).join('\n');
   if (node.type === 'FunctionDeclaration')

@@ -14,8 +14,8 @@ const section = (title: string, entry: string, names: string, intro = '') => ({
 });
 
 /**
- * The sections after `connect` and `Toolkit`. Any export that is not listed appears on the
- * low-level page.
+ * The sections after `connect` and `Toolkit`. Any export that is not listed appears in the
+ * index of the low-level page.
  */
 const sections = [
   section(
@@ -205,7 +205,7 @@ export function renderApi(): string {
   const isProperty = ({ name }: Member) => ['projectId', 'pubsub', 'firestore'].includes(name);
   return generatedPage(
     'API',
-    'Most applications need only `connect` and the `Toolkit` that it returns. [Options](options.md) lists defaults and ranges, and the [low-level API](low-level-api.md) covers the remaining exports.',
+    'Most applications need only `connect` and the `Toolkit` that it returns. [Options](options.md) lists defaults and ranges, and the [low-level API](low-level-api.md) lists the remaining exports.',
     '## connect',
     codeBlock(
       'ts',
