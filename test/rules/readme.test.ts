@@ -1,5 +1,6 @@
 import { posix } from 'node:path';
 import { describe, expect, test } from 'vitest';
+import { type CommandDefinition, commands } from '../../src/cli/command-line/definitions.ts';
 import { checkedConnect, checkedSubscribe, transactionIn } from '../../src/connect/options.ts';
 import { settings } from '../../src/runtime/config/settings.ts';
 import { draftOf } from '../../src/runtime/context/message.ts';
@@ -97,6 +98,51 @@ describe('docs/reference/options.md', () => {
   });
 });
 
+describe('docs/reference/cli.md', () => {
+  const sections = textOf('docs/reference/cli.md').split(/^## /m);
+  const sectionOf = (title: string) => sections.find((text) => text.startsWith(`${title}\n`)) ?? '';
+  const shared = sectionOf('Flags of most commands');
+  const withoutMarkup = (text: string) => text.replace(/[`\\]/g, '').replaceAll('&lt;', '<');
+  const flagsIn = (text: string) =>
+    namesIn(text).flatMap((name) => /^--([\w-]+)/.exec(name)?.[1] ?? []);
+
+  const all = Object.entries<CommandDefinition>(commands).map(([key, command]) => {
+    const forms = [...(command.needsVerb ? [] : [command]), ...Object.values(command.verbs ?? {})];
+    const flags = forms.flatMap(({ flags, hidden = [] }) =>
+      Object.entries(flags).filter(([name]) => !hidden.includes(name)),
+    );
+    const name = command.shownAs ?? key;
+    return { name, flags, forms: [command, ...forms], text: sectionOf(name) };
+  });
+
+  test.each(['now, or an RFC 3339 time', 'accept-new retries', 'firestore.indexes.json; a query'])(
+    'keeps the case of the literal value in "%s"',
+    (description) => {
+      const rows = withoutMarkup(sections.join('')).split('\n');
+      expect(rows.filter((row) => row.includes(`| ${description}`))).toHaveLength(1);
+    },
+  );
+
+  test.each(all)('has one row for each flag of $name, with its default', ({ flags, text }) => {
+    expect(flagsIn(text)).toEqual([...new Set(flagsIn(text))]);
+    const rows = withoutMarkup(text + shared).split('\n');
+    for (const [name, flag] of flags) {
+      const row = rows.find((each) => each.startsWith(`| --${name} `));
+      const parts = [flag.default ?? '', ...(flag.choices ?? []), ...flag.about.split(/[:;] /)];
+      for (const part of parts)
+        expect(row, name).toContain(withoutMarkup(part).replace(/^or (?=[A-Z])/, '$'));
+    }
+  });
+
+  test.each(all)('has every note, variable and exit code of $name', ({ forms, text }) => {
+    const sentences = forms.flatMap(({ notes = '' }) => notes.split(/\.(?:\s+|$)/));
+    const shown = withoutMarkup(text + shared);
+    expect(
+      sentences.filter((each) => !shown.includes(withoutMarkup(each).replace(/^Exit code /, ''))),
+    ).toEqual([]);
+  });
+});
+
 describe('docs/reference/settings.md', () => {
   const listed = namesIn(textOf('docs/reference/settings.md'));
 
@@ -105,6 +151,11 @@ describe('docs/reference/settings.md', () => {
     expect([...read].filter((name) => !listed.includes(name))).toEqual([]);
     expect(listed.filter((name) => /^[A-Z][A-Z0-9_]+$/.test(name) && !read.has(name))).toEqual([]);
     expect(read.size).toBeGreaterThan(50);
+  });
+
+  test('lists each variable once', () => {
+    const variables = listed.filter((name) => /^[A-Z]/.test(name));
+    expect(variables).toEqual([...new Set(variables)]);
   });
 
   test('says that fifo reads all that dedup reads', () => {
@@ -145,7 +196,7 @@ test('docs/reference/errors.md lists each error code and whether it causes a dea
 
 const documents = nonEmpty(ourFiles().filter((path) => path.endsWith('.md')));
 
-/** The anchors that GitHub gives the headings of a page. */
+/** The anchors that GitHub gives the headings of a page, and the page's explicit anchors. */
 function anchorsOf(page: string): ReadonlySet<string> {
   const seen = new Map<string, number>();
   const text = textOf(page).replace(/```[\s\S]*?```/g, '');
@@ -159,7 +210,8 @@ function anchorsOf(page: string): ReadonlySet<string> {
     seen.set(slug, times + 1);
     return times === 0 ? slug : `${slug}-${times}`;
   });
-  return new Set(anchors);
+  const explicit = [...text.matchAll(/<a id="([\w-]+)">/g)].map(([, id = '']) => id);
+  return new Set([...anchors, ...explicit]);
 }
 
 const linksOf = (text: string): readonly string[] =>

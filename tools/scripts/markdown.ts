@@ -10,8 +10,6 @@ export const codeBlock = (language: string, text: string): string =>
 export const escaped = (text: string): string =>
   text.replace(/`[^`]*`|[<*]/g, (match) => ({ '<': '&lt;', '*': '\\*' })[match] ?? match);
 
-export const capitalized = (text: string): string => text.charAt(0).toUpperCase() + text.slice(1);
-
 export const row = (...cells: readonly string[]): string =>
   `| ${cells.map((cell) => cell.replace(/\s*\n\s*/g, ' ').replaceAll('|', '\\|')).join(' | ')} |`;
 

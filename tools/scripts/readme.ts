@@ -24,22 +24,22 @@ export const pages: readonly string[] = [
  * The programs that have a table in `docs/reference/settings.md`. Other commands list their
  * variables in `--help`.
  */
-const readerNames = {
-  dedup: 'dedup',
-  fifo: 'fifo',
-  delay: 'delay',
-  release: 'release',
-  relay: 'relay',
-  connect: 'connect',
-  doctor: 'doctor',
-} satisfies Partial<Record<Program, string>>;
-type Reader = keyof typeof readerNames;
+const programNames = [
+  'connect',
+  'dedup',
+  'fifo',
+  'delay',
+  'release',
+  'relay',
+  'doctor',
+] as const satisfies readonly Program[];
+type Reader = (typeof programNames)[number];
 
 /** The variables that each program reads. */
 export type Readers = Readonly<Record<Reader, ReadonlySet<string>>>;
 
 export const readers = Object.fromEntries(
-  (Object.keys(readerNames) as Reader[]).map((program) => [program, variablesReadBy(program)]),
+  programNames.map((program) => [program, variablesReadBy(program)]),
 ) as Readers;
 
 export const options = Object.entries(optionTables).flatMap(([table, of]) =>
@@ -57,52 +57,73 @@ const functionsByOptionTable: Readonly<Record<string, string>> = {
 
 const range = ({ min, max }: OptionTable[string]): string => `${min} to ${max}`;
 
-function settingRow(name: keyof typeof settings, program: Reader): string {
+/** A variable, with its cells for the programs that read it. */
+type Variable = {
+  readonly name: string;
+  readonly defaultIn: (program: Reader) => string;
+  readonly values: string;
+  readonly about: string;
+};
+
+function textVariable(name: keyof typeof settings): Variable {
   const setting: {
     about: string;
     default?: string;
     requiredBy?: readonly Program[];
     oneOf?: readonly string[];
   } = settings[name];
-  const preset = setting.requiredBy?.includes(program)
-    ? 'required'
-    : setting.default
-      ? code(setting.default)
-      : '';
-  // `connect` detects the project before it reads its settings.
-  const isDetected = program === 'connect' && name === 'GOOGLE_CLOUD_PROJECT';
-  return row(
-    code(name),
-    isDetected ? 'detected' : preset,
-    (setting.oneOf ?? []).map(code).join(', '),
-    setting.about,
-  );
+  const defaultIn = (program: Reader) => {
+    // `connect` detects the project before it reads its settings.
+    if (program === 'connect' && name === 'GOOGLE_CLOUD_PROJECT') return 'detected';
+    if (setting.requiredBy?.includes(program)) return 'required';
+    return setting.default ? code(setting.default) : '';
+  };
+  return {
+    name,
+    defaultIn,
+    values: (setting.oneOf ?? []).map(code).join(', '),
+    about: setting.about,
+  };
 }
 
 /**
- * A variable that sets the same option for every feature. A feature's own variable overrides it.
+ * The variables of a numeric option. `everyEnv` sets the same option for every feature, and the
+ * feature's own variable overrides it.
  */
-const everyRow = ({ everyEnv = '', ...option }: Option): string =>
-  row(
-    code(everyEnv),
-    code(option.default),
-    range(option),
-    `${option.about} Option: ${code(option.name)}.`,
-  );
-const optionRow = ({ everyEnv, ...option }: Option, program: Reader): string =>
-  everyEnv
-    ? row(
-        code(option.env),
-        '',
-        range(option),
-        `Overrides ${code(everyEnv)}. Option: ${code(option.name)}.`,
-      )
-    : row(
-        code(option.env),
-        code(programTable[program].preset.defaults[option.env] ?? option.default),
-        range(option),
-        `${option.about} Option: ${code(option.name)}.`,
-      );
+function numericVariables(option: Option): readonly Variable[] {
+  const { env, everyEnv } = option;
+  const suffix = `Option: ${code(option.name)}.`;
+  const main: Variable = {
+    name: everyEnv ?? env,
+    defaultIn: (program) => code(programTable[program].preset.defaults[env] ?? option.default),
+    values: range(option),
+    about: `${option.about} ${suffix}`,
+  };
+  if (!everyEnv) return [main];
+  return [
+    main,
+    { ...main, name: env, defaultIn: () => '', about: `Overrides ${code(everyEnv)}. ${suffix}` },
+  ];
+}
+
+/** Every variable once, strings before numbers. */
+const variables = [
+  ...(Object.keys(settings) as (keyof typeof settings)[]).map(textVariable),
+  ...options.flatMap(numericVariables),
+].filter(({ name }, index, all) => all.findIndex((other) => other.name === name) === index);
+
+/** The default in each of the programs, such as "required for delay, release". */
+function defaultsOf({ defaultIn }: Variable, programs: readonly Reader[]): string {
+  const defaults = [...new Set(programs.map(defaultIn))];
+  if (defaults.length === 1) return defaults.join();
+  return defaults
+    .filter(Boolean)
+    .map(
+      (value) => `${value} for ${programs.filter((each) => defaultIn(each) === value).join(', ')}`,
+    )
+    .join('; ');
+}
+
 const libraryRow = (option: Option): string =>
   row(
     functionsByOptionTable[option.table] ?? '',
@@ -112,15 +133,43 @@ const libraryRow = (option: Option): string =>
     option.about,
   );
 
-/** The rows of the variables for which `isListed` holds, strings before numbers. */
-function variableRows(program: Reader, isListed: (variable: string) => boolean): readonly string[] {
-  const texts = Object.keys(settings) as (keyof typeof settings)[];
-  const rows = [
-    ...texts.filter(isListed).map((name) => settingRow(name, program)),
-    ...options.filter(({ everyEnv }) => everyEnv !== undefined && isListed(everyEnv)).map(everyRow),
-    ...options.filter(({ env }) => isListed(env)).map((option) => optionRow(option, program)),
-  ];
-  return [...new Set(rows)];
+/** The tables of `docs/reference/settings.md`, in which each variable has one row. */
+function variableTables(readers: Readers): Readonly<Record<string, readonly string[]>> {
+  const programs = programNames.filter((program) => program !== 'doctor');
+  const listed = variables.map((variable) => {
+    const readBy = programs.filter((program) => readers[program].has(variable.name));
+    // `fifo` reads all variables of `dedup`, and `doctor` reads those of the program that it checks.
+    const owners = readBy.filter((program) => program !== 'fifo' || !readBy.includes('dedup'));
+    const isOfDoctor = readBy.length === 0 && readers.doctor.has(variable.name);
+    return { ...variable, readBy, owners: isOfDoctor ? ['doctor'] : owners };
+  });
+  const shared = listed
+    .filter(({ owners }) => owners.length > 1)
+    .toSorted((a, b) => Number(b.owners.includes('connect')) - Number(a.owners.includes('connect')))
+    .map((each) =>
+      row(
+        code(each.name),
+        each.readBy.length === programs.length ? 'all' : each.readBy.join(', '),
+        defaultsOf(each, each.readBy),
+        each.values,
+        each.about,
+      ),
+    );
+  const ownRows = (program: Reader) =>
+    listed
+      .filter(({ owners }) => owners.join() === program)
+      .map(({ name, defaultIn, values, about }) =>
+        row(code(name), defaultIn(program), values, about),
+      );
+  return {
+    'settings: shared': shared,
+    ...Object.fromEntries(
+      programNames.map((program) => [`settings: ${program}`, ownRows(program)]),
+    ),
+    'settings: library': options
+      .filter(({ env }) => !programs.some((program) => readers[program].has(env)))
+      .map(libraryRow),
+  };
 }
 
 type Manifest = {
@@ -143,34 +192,8 @@ function clientRows(): readonly string[] {
 
 /** The rows of each table that a page has between `<!-- NAME -->` and `<!-- end -->`. */
 export function tablesOf(readers: Readers): Readonly<Record<string, readonly string[]>> {
-  const { connect, doctor, ...programs } = readers;
-  const all = Object.values(programs);
-  const isReadByAll = (variable: string) => all.every((read) => read.has(variable));
-  const ofProgram = (program: Reader, above?: Reader) => {
-    const isAbove = (variable: string) =>
-      isReadByAll(variable) || (above !== undefined && readers[above].has(variable));
-    return [
-      `settings: ${readerNames[program]}`,
-      variableRows(program, (name) => readers[program].has(name) && !isAbove(name)),
-    ] as const;
-  };
   return {
-    'settings: all': variableRows('dedup', isReadByAll),
-    ...Object.fromEntries([
-      ofProgram('dedup'),
-      ofProgram('fifo', 'dedup'),
-      ofProgram('delay'),
-      ofProgram('release'),
-      ofProgram('relay'),
-    ]),
-    'settings: connect': variableRows('connect', (name) => connect.has(name)),
-    'settings: doctor': variableRows(
-      'doctor',
-      (name) => doctor.has(name) && ![connect, ...all].some((read) => read.has(name)),
-    ),
-    'settings: library': options
-      .filter(({ env }) => !all.some((read) => read.has(env)))
-      .map(libraryRow),
+    ...variableTables(readers),
     ...Object.fromEntries(
       Object.entries(costTables).map(([name, rows]) => [name, rows.map((cells) => row(...cells))]),
     ),
