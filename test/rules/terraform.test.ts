@@ -9,6 +9,7 @@ import {
 import {
   documentedModules,
   grantRows,
+  inputRows,
   renderTerraformReadme,
 } from '../../tools/scripts/terraform-readme.ts';
 import { renderSettings } from '../../tools/scripts/terraform-settings.ts';
@@ -75,6 +76,21 @@ describe('terraform/README.md', () => {
       expect(renderTerraformReadme(text, configurations, module)).toBe(text);
     },
   );
+
+  test('has a row for each attribute, and cannot be generated if one has no description', () => {
+    const type = 'object({\n  name = string\n  size = optional(number, 1)\n})';
+    const description = 'The cache.\n\n- `name`: Its name.\n';
+    expect(() => inputRows('cache', { type, description })).toThrow(
+      'the description of var.cache must list name, size, in this order',
+    );
+    expect(inputRows('cache', { type, description: `${description}- \`size\`: In GB.\n` })).toEqual(
+      [
+        '| `cache` | object |  | The cache. |',
+        '| `cache.name` | `string` | required | Its name. |',
+        '| `cache.size` | `number` | `1` | In GB. |',
+      ],
+    );
+  });
 
   test('cannot be generated with a missing, unknown or misattributed grant', () => {
     expect(() => grantRows(configurations, grants.slice(1))).toThrow(
