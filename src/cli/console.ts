@@ -17,7 +17,8 @@ import { type Where, whereIn } from './command-line/place.ts';
 type Values = Invocation<'console'>['flags'];
 
 /**
- * Serves the console until SIGTERM or SIGINT. Google's clients are loaded with the first page.
+ * Serves the console until SIGTERM or SIGINT. Google's clients are loaded when the first page is
+ * requested.
  */
 export async function runConsole(
   { flags, dialog }: Invocation<'console'>,

@@ -94,7 +94,10 @@ function targetOf({ key, stream }: Invocation<'erase'>['flags']): EraseTarget {
   return target;
 }
 
-/** @returns the exit code: 1 if a record was left */
+/**
+ * Erases the stored data of a message key or a stream.
+ * @returns the exit code: 1 if a record could not be erased
+ */
 export async function runErase(call: Invocation<'erase'>, context: Context): Promise<number> {
   const { flags } = call;
   const target = targetOf(flags);
@@ -142,7 +145,10 @@ function obstacleText({ kind, subscription, consumer }: Obstacle): string {
     : `the service of ${name} could not read its subscription, so that may exist under another name`;
 }
 
-/** @returns the exit code: 1 if the consumer is in use, or a record was left */
+/**
+ * Deletes all records of a consumer.
+ * @returns the exit code: 1 if the consumer is in use, or a record could not be deleted
+ */
 export async function runConsumer(call: Invocation<'consumer'>, context: Context): Promise<number> {
   const { flags, operands } = call;
   const [given = '', extra] = operands;
@@ -150,9 +156,9 @@ export async function runConsumer(call: Invocation<'consumer'>, context: Context
   let isConfirmed = flags.yes;
   let owners: readonly string[] = [];
   const { consumer, removal } = await withRemovals(call, context, async (removals, runtime) => {
-    // With `--yes`, the name must be a consumer's. A subscription's name works only if the user
-    // sees the consumer first: a repeated removal could otherwise delete the subscription's new
-    // consumer.
+    // With `--yes`, accept only a consumer's name. A subscription's name is accepted only if the
+    // user is shown its consumer first: a repeated command could otherwise remove a new consumer of
+    // that subscription.
     const consumer = flags.yes ? given : await resolveConsumer(runtime, given);
     const remove = () =>
       removals.consumer(consumer, { isPreview: !isConfirmed, force: flags.force });

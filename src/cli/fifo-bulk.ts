@@ -21,7 +21,7 @@ type Call = Invocation<'fifo'>;
 
 /**
  * Checks `--all`, `--cause` and `--dry-run`.
- * @returns the verb, if the command is for many streams
+ * @returns `resume` or `skip` if the command applies to many streams, otherwise `undefined`
  * @throws UsageError
  */
 export function bulkVerbOf({ verb, flags, operands }: Call): BulkVerb | undefined {

@@ -190,8 +190,8 @@ function checkedVerb({ verb, flags }: Invocation<'fifo'>, stream: string): Act {
 }
 
 /**
- * Skips a message. An unsafe skip is refused, but only gets a warning if the consumer was named,
- * because scripts for earlier versions always name their consumer.
+ * Skips a message. A risky skip is refused without `--force`. If the command names the consumer,
+ * the skip runs with a warning instead, so that scripts for earlier versions keep working.
  */
 const skipping =
   (stream: string, seq: number, force: boolean): Act =>

@@ -117,8 +117,8 @@ function misuseOfRetry(lives: readonly MessageHistory[], stream: string | undefi
 }
 
 /**
- * Whether the full diagnosis contradicts a retry's refusal. A refusal is based on a single dedup
- * record, and so may report the wrong state.
+ * Whether the reason given for refusing a retry disagrees with the message's full diagnosis. That
+ * reason is based on a single database record, and so may name the wrong state.
  */
 const isContradicted = ({ reason }: RetryNowRefusal, { diagnosis }: MessageHistory): boolean =>
   reason === 'unknown' ||
@@ -138,7 +138,10 @@ async function retry(runtime: OpenRuntime, key: string, lives: readonly MessageH
     : { consumer, ...result };
 }
 
-/** The subscription of the topic to which a message was diverted, if Pub/Sub lists exactly one. */
+/**
+ * The only subscription of the side topic to which a blocked stream has diverted this message.
+ * `undefined` if there is no such topic, or it does not have exactly one subscription.
+ */
 async function diversionOf(runtime: OpenRuntime, { diagnosis }: MessageHistory) {
   if (diagnosis.diversionTopic === undefined) return undefined;
   const topic = (await runtime.pubsub()).topic(diagnosis.diversionTopic);
@@ -156,7 +159,8 @@ function explained(key: string, life: MessageHistory, shell: Shell, diversion: s
   };
   const ordered = { ...subject, ...(orderedAs && { stream: orderedAs }) };
   const own: Problem = { ...ordered, diagnosis };
-  // A parked or queued message moves only after the first message of its stream or queue.
+  // A message that waits behind others cannot run before the first message of its stream or queue,
+  // so suggest the commands for that first message.
   const head = diagnosis.behind && {
     ...ordered,
     key: diagnosis.queuedBehind?.key ?? key,

@@ -47,7 +47,7 @@ export function parseCommandLine(
 }
 
 /**
- * Moves the verb to where Commander expects it: users may write it after flags
+ * Moves the subcommand to where Commander expects it: users may write it after flags
  * (`fifo --json status s`) or after `help`.
  */
 export function verbFirst([name = '', ...args]: readonly string[]): string[] {
@@ -119,20 +119,21 @@ function createProgram(
   for (const name of inHelpOrder(Object.keys(commands) as CommandName[])) {
     const definition: CommandDefinition = commands[name];
     const group = helpGroupOf(name);
-    // An alias would appear in help, so an earlier name is defined only when it is typed.
+    // A renamed command keeps its old name, such as `fifo` for `streams`. Define the old name only
+    // if the user typed it, because a Commander alias would appear in the help.
     const word = typed === name ? name : shownNameOf(name);
     const command = define(program.command(word, { hidden: !group }), definition);
     if (group) command.helpGroup(`${group}:`);
     for (const [verb, verbDefinition] of Object.entries(definition.verbs ?? {})) {
-      // Verbs check their own operands: `streams blocked` ignores an extra operand, and the other
-      // verbs name it in their error.
+      // Subcommands check their own operands: `streams blocked` ignores an extra operand, and the
+      // others name it in their error.
       const subcommand = define(
         command.command(verb, { hidden: verbDefinition.isSuperseded === true }),
         verbDefinition,
       ).allowExcessArguments();
       subcommand.action(() => onParsed(name, verb, subcommand));
     }
-    // For a command without an action, Commander suggests the closest verb.
+    // If a subcommand is required, define no action, so that Commander suggests the closest one.
     if (!definition.needsVerb) command.action(() => onParsed(name, undefined, command));
   }
   return program;
@@ -173,7 +174,7 @@ function optionOf(
     : option;
 }
 
-/** The full commands for a verb that was typed without its command. */
+/** The complete commands for a subcommand typed alone, such as `streams skip` for `skip`. */
 const commandsWithVerb = (verb: string): string[] =>
   Object.entries<CommandDefinition>(commands)
     .filter(([, { verbs = {} }]) => Object.hasOwn(verbs, verb))
@@ -192,7 +193,8 @@ function usageMessage({ code, message }: CommanderError, name: string): string {
     .replace(/^error: /, '')
     .replace(/(:\/\/).*@/, '$1…@')
     .split('\n');
-  // Prefer an exact verb, because Commander may suggest an unrelated command: `relay` for `replay`.
+  // Prefer a subcommand with exactly this name, because Commander may suggest an unrelated command:
+  // `relay` for `replay`.
   const meant = code === 'commander.unknownCommand' ? commandsWithVerb(name) : [];
   if (meant.length > 0) return `${problem}; did you mean ${meant.join(' or ')}?`;
   if (suggestion !== undefined) return `${problem}; ${suggestion.replace(/^\(D(.*)\)$/, 'd$1')}`;

@@ -23,7 +23,7 @@ type Context = Progress & {
   /** Prints a line of JSON without adding the project and database. */
   readonly printExactly: (line: string) => void;
 };
-/** A runner resolves to its exit code; anything but a number means 0. */
+/** The function that runs each command. It resolves to the exit code; a non-number means 0. */
 type Runners = {
   readonly [Name in CommandName]: (
     invocation: Invocation<Name>,

@@ -25,8 +25,8 @@ export async function runRelay(
     print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   const relay = async (runtime: OpenRuntime) => {
     const { pubsub, relayOnce, runBackground, delays, projectGuard, log } = runtime;
-    // Load the client before the first pass. Loading blocks the process, so with little CPU the
-    // pass's database calls would time out.
+    // Load the Pub/Sub client before relaying starts. Loading blocks the process, so with little
+    // CPU the relay's first database calls would time out.
     await pubsub();
     if (allowed.length > 0) await projectGuard.allow(allowed);
     if (once) {
@@ -35,8 +35,8 @@ export async function runRelay(
       report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
       return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
     }
-    // Record the project here, because a relay has no registration that would show since when its
-    // project has used the database.
+    // Record since when this project has used the database, which helps to detect a copied
+    // database. Services do so when they register, but a relay does not register.
     if (config.postgres)
       await projectGuard.join().catch(logFailure(log, 'debug', 'project not recorded'));
     const background = await runBackground(report);

@@ -61,7 +61,8 @@ export async function runRestored(
         ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
     }
-    // The check seeks the subscriptions and then seeks them back, so Ctrl-C must wait for its end.
+    // Checking the seek time seeks the subscriptions and then seeks them back, so Ctrl-C must not
+    // stop it halfway.
     if (seekMs !== undefined)
       await untilInterrupted(async (signal) => {
         await restore.refuseTimeAfterBackup(subscriptions, seekMs);
@@ -86,8 +87,8 @@ export async function runRestored(
           'Messages that held up the resumed streams become dead letters (conflict or oldEpoch). Run them too, or discard them.',
           'dead-letters list',
         ),
-      // Suggest this command again, because a plain seek would ack the backlog that it declined to
-      // skip.
+      // After a failed seek, suggest `restored --seek` again and not a plain seek, which would ack
+      // the waiting messages that this command has refused to skip.
       hasSeekFailed &&
         toRun(afterFailedSeek, 'restored', { seek: seekMs === undefined || flags.seek }),
       ...(seeks ? [...registered].flatMap(keysElsewhere) : []),

@@ -20,7 +20,7 @@ import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/
 import { withShell } from './doctor/with-shell.ts';
 import { ageText } from './redrive/table.ts';
 
-/** The read budget for one page of the overview. */
+/** The most database reads to spend on one page of the list of subscriptions. */
 const reads = 1_000;
 
 /**
@@ -116,7 +116,9 @@ const countTitles = {
   blocked: 'blocked',
 } as const;
 
-/** Explains the counts that overlap, if a row has any. */
+/**
+ * The notes below the table that explain which counts overlap, if any subscription has such counts.
+ */
 const overlapLines = (rows: readonly StatusRow[]): string[] => [
   ...(rows.some(({ queued }) => isAny(queued))
     ? ['A queued message waits behind an earlier message of its ordering key.']

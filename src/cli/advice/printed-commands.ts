@@ -14,7 +14,10 @@ export const locatedAll = (
 ): Commands['otherCommands'] =>
   commands.map(({ action, command }) => ({ action, command: located(command, location) }));
 
-/** The command that prints an error's text, if the text is stored but omitted from this output. */
+/**
+ * Suggests the command that shows an error's message. Returns no command unless the current output
+ * has left out a stored message.
+ */
 export function errorCommandsOf(
   failure: ShownFailure | undefined,
   { consumer, stream, key, letterId }: Subject & { readonly letterId?: string },

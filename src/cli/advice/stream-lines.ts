@@ -7,7 +7,7 @@ import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import type { Location } from '../command-line/location.ts';
 import { fixLines, locatedAll } from './printed-commands.ts';
 
-/** Names the dead letters that a stream has passed, for `streams status`. */
+/** The lines of `streams status` that list the stream's messages that became dead letters. */
 export function streamLetterLines(
   stream: string,
   { deadLetters }: Diagnosis,

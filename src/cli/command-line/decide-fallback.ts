@@ -13,13 +13,13 @@ type DatabaseCommandName =
   | 'delay'
   | 'relay';
 
-/** A call of a command that works on the toolkit's data. */
+/** The parsed command line of any command that works on the toolkit's database. */
 export type DatabaseCall = { [One in DatabaseCommandName]: Invocation<One> }[DatabaseCommandName];
 
 /**
- * Whether a call writes. While the database at DATABASE_URL is down or full, a writing call falls
- * back to Firestore only if the data to change is there, because that Firestore database may belong
- * to another service.
+ * Whether a command writes to the database. While the database at DATABASE_URL is down or full,
+ * commands fall back to Firestore, which may belong to another service. A command that writes falls
+ * back only if Firestore holds the data that it would change.
  */
 export function changesData({ name, verb, flags, dialog }: DatabaseCall): boolean {
   if ('dry-run' in flags && flags['dry-run']) return false;
@@ -32,7 +32,8 @@ export function changesData({ name, verb, flags, dialog }: DatabaseCall): boolea
       return flags.yes || dialog?.ask !== undefined;
     case 'dead-letters':
       return verb !== 'groups' && verb !== 'list' && verb !== 'show';
-    // `message --retry` writes, but needs no such check, because it fails if it finds no message.
+    // `message --retry` writes, but counts as a read here: on the wrong database it finds no
+    // message, and fails without a change.
     case 'message':
     case 'status':
       return false;

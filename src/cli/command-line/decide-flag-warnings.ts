@@ -25,7 +25,8 @@ const selectingFlags = [
 ];
 
 /**
- * The flags of `streams` that name a position. Every verb accepts all of them, for older scripts.
+ * The flags of `streams` that name a position in a stream. Every subcommand accepts all of them, so
+ * that older scripts keep working.
  */
 const positionFlags = ['number', 'from', 'to', 'epoch'];
 

@@ -7,12 +7,12 @@ import type { Where } from './place.ts';
  * go to standard error only before a question, because a script may merge both outputs.
  */
 export type Dialog = {
-  /** Names the project and database on standard error, and in each later line of JSON. */
+  /** Prints the project and database on standard error, and adds both to all later JSON output. */
   announce(place: Where): void;
   /** Writes a line to standard error. */
   tell(line: string): void;
   warnOfUnknown(name: UnknownName, text: string): void;
-  /** Logs a warning, or with `--json` adds it to `warnings` in each later line. */
+  /** Logs a warning. With `--json`, adds it to the field `warnings` of all later output instead. */
   warn(text: string, log: Pick<Log, 'warn'>): void;
   /**
    * Holds back the last line of JSON until `work` ends, so that the line includes every warning.
@@ -22,7 +22,7 @@ export type Dialog = {
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
 };
 
-/** `Dialog.warn` for a call that may have no dialog. */
+/** Warns through the command's `Dialog`, or through the log if the command has no dialog. */
 export const warn = (
   { dialog }: { readonly dialog?: Dialog | undefined },
   log: Log,

@@ -16,7 +16,7 @@ export async function warnIfEmpty(
   environment: Environment,
   isEmpty: () => Promise<boolean>,
 ): Promise<void> {
-  // An ignored DATABASE_URL has its own warning.
+  // If DATABASE_URL is set but Firestore is used, another warning has already told the user.
   if (environment.DATABASE_URL || !isFirestoreByDefault(config.database, environment)) return;
   if (await isEmpty().catch(() => false))
     warn(

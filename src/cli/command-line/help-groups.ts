@@ -1,6 +1,6 @@
 import type { CommandName } from './definitions.ts';
 
-/** The commands on the first help page, by task. The reference also has the remaining commands. */
+/** The commands that `--help` lists, grouped by task. The others appear only in the reference. */
 export const helpGroups: Readonly<Record<string, readonly CommandName[]>> = {
   'Find a problem': ['doctor', 'status', 'message', 'console'],
   'Control delivery': ['fifo', 'dead-letters', 'subscriptions', 'delay'],

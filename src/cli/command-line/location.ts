@@ -15,7 +15,7 @@ export type Location = {
   readonly flags?: string | undefined;
 };
 
-/** The URL of a Postgres database as a shell word, without its password. */
+/** The Postgres URL for a suggested command, quoted for the shell and without its password. */
 export const urlWordOf = ({ url }: PostgresAddress, given: DatabaseFlags): string =>
   given.url === undefined ? '"$DATABASE_URL"' : quoted(publicUrlOf(url) ?? 'URL');
 
@@ -32,7 +32,10 @@ export const locationOf = (
   flags: DatabaseFlagValues,
 ): Location => ({ flags: databaseWordsOf(postgres, databaseFlagsOf(flags)) });
 
-/** Adds a location's variables and flags to a toolkit command. Other commands are unchanged. */
+/**
+ * Adds the variables and flags that select the project and database to a suggested
+ * `npx pubsub-toolkit` command. Any other command, such as `gcloud`, is returned unchanged.
+ */
 export const located = (command: string, { variables, flags }: Location): string =>
   command.replace(
     /^(\w+=\w+ )?npx pubsub-toolkit ((streams|delay|dead-letters|consumer|subscriptions) )?[\w-]+/,

@@ -52,7 +52,8 @@ export async function withNamedConsumer(
   const CONSUMER = await withRuntime(config, async (runtime) => {
     if (subscription !== undefined) return resolveSubscription(runtime, subscription);
     const given = config.settings.CONSUMER;
-    // With keys in Redis, there may be no database and so no registry.
+    // A deployment that keeps its dedup keys in Redis may have no database in which to look up the
+    // consumer's name.
     const hasRegistry = await runtime.storesDeadLetters().catch(() => false);
     return hasRegistry ? resolveConsumer(runtime, given) : given;
   });

@@ -26,7 +26,10 @@ export function whereOf({ projectId, settings, postgres, emulators }: Located) {
 
 export type Where = ReturnType<typeof whereOf>;
 
-/** `whereOf` for a command that has no runtime, or could not open its database. */
+/**
+ * Describes the project and database from the environment variables alone, for a command that has
+ * not opened its database or could not open it.
+ */
 export const whereIn = (environment: Environment, postgres: PostgresAddress | undefined): Where =>
   whereOf({
     projectId: trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT),

@@ -10,7 +10,7 @@ import { unknownNameOf, unknownOwner } from './unknown-name.ts';
 
 const preview = { isPreview: true };
 
-/** Whether the database holds the data that a call would change. This check only reads. */
+/** Whether the database holds the data that a command would change. This check only reads. */
 export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Promise<boolean> {
   const [operand = ''] = call.operands;
   const operator = operatorOf(runtime);
@@ -30,7 +30,8 @@ export async function hasSubject(runtime: OpenRuntime, call: DatabaseCall): Prom
       return call.verb === 'import'
         ? operator.deadLetterTopics.isKnown(call.flags.subscription)
         : hasDeadLetters(runtime, call);
-    // An outbox is usually empty, so stream counters and delayed messages count as evidence too.
+    // An outbox is usually empty, so stream counters and delayed messages also show that this is
+    // the database that the relay is meant for.
     case 'relay':
       return hasAny('ptk-outbox', 'ptk-streams', 'ptk-delays');
     case 'redrive': {
@@ -74,7 +75,8 @@ async function hasStreams(runtime: OpenRuntime, call: Invocation<'fifo'>): Promi
   }
   if (owner) return !(await unknownOwner(runtime, owner));
   if (stream) return !(await unknownNameOf(runtime, call));
-  // Without a filter, another service's streams would match too, and a skip cannot be undone.
+  // Without `--cause`, the streams of another service's database would pass this check too, and a
+  // skip cannot be undone.
   if (verb === 'skip' && cause === undefined) return false;
   return (await streams.plan(verb === 'skip' ? verb : 'resume', { cause })).streams.length > 0;
 }
@@ -89,8 +91,8 @@ async function hasDeadLetters(
     return (await (await deadLetters.search()).findGroup(group)) !== undefined;
   if (await isRegistered(runtime, subscription ?? consumer)) return true;
   const names = { id, subscription, consumer, key, stream };
-  // Without a filter, another service's dead letters would match too, and a discard cannot be
-  // undone.
+  // Without a filter, the dead letters of another service's database would pass this check too, and
+  // a discard cannot be undone.
   if (verb === 'discard' && Object.values(names).every((name) => name === undefined)) return false;
   const selection = selectionOf('dead-letters', {
     ...names,

@@ -20,7 +20,10 @@ import { whereIn, whereOf } from './place.ts';
 /** Warnings go to standard error, beside the command's own output. */
 export const commandLog = (projectId?: string) => stderrLog('warn', projectId);
 
-/** The runtimes that one command opens share a single read of the registry. */
+/**
+ * A command's configuration. `keptRegistries` caches the settings that services have registered in
+ * the database, so that a command that connects several times reads them only once.
+ */
 type CommandConfig = Config & { readonly keptRegistries?: KeptRegistries | undefined };
 
 const withoutProbes = (config: Config): Config => ({
@@ -29,8 +32,8 @@ const withoutProbes = (config: Config): Config => ({
 });
 
 /**
- * Whether a call may publish, seek or change a task. Excludes `restored`, which has a stricter
- * check.
+ * Whether a command may act on the Google Cloud project: publish a message, seek a subscription, or
+ * create or delete a task. False for `restored`, which checks the project more strictly itself.
  */
 const mayReachProject = (call: DatabaseCall): boolean =>
   changesData(call) &&
@@ -39,9 +42,10 @@ const mayReachProject = (call: DatabaseCall): boolean =>
   call.verb !== 'pause';
 
 /**
- * The first step of a command: chooses the database from flags and variables, and announces the
- * choice. The runtime fills other missing settings from the registry: see `resolveSettings`. A dry
- * run writes no probe record.
+ * The first step of a command: chooses the database from flags and variables, and prints the
+ * choice. Other missing settings are later taken from those that services have registered in the
+ * database (see `resolveSettings`). A dry run skips the database's self-test, which writes a
+ * record.
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function commandConfig(
@@ -80,15 +84,16 @@ export async function commandConfig(
     );
   return {
     ...('dry-run' in flags && flags['dry-run'] ? withoutProbes(config) : config),
-    // A relay runs for a long time, so it must not cache the registry.
+    // A relay runs for a long time, so it must not cache the settings that services have
+    // registered.
     keptRegistries: call.name === 'relay' ? undefined : new Map(),
   };
 }
 
 /**
- * Runs a command on a runtime, and closes the runtime.
+ * Opens the clients and stores that a command needs, calls `run` with them, and closes them.
  * @param withoutEmulator whether a call to an emulator that is not running fails, or waits after a
- * warning
+ *   warning
  */
 export async function withRuntime<T>(
   config: CommandConfig,

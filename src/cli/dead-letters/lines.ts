@@ -32,7 +32,7 @@ export const lettersText = (count: number | Count): string =>
 
 const groupWidths = [12, 7, 24, 14, 6, 6] as const;
 
-/** The text before the latest error of a group that was not split by cause. */
+/** Says that a group's dead letters may have different causes. Printed before the latest error. */
 export const unsplitText = ({ causeCount }: DeadLetterGroup): string =>
   causeCount === undefined ? 'too many to compare their causes' : `${causeCount} different causes`;
 

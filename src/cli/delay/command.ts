@@ -75,8 +75,8 @@ export async function runDelay(
 }
 
 /**
- * Throws, before anything is changed, if a setting that the verb needs is in neither the
- * environment nor the registry.
+ * Throws, before anything is changed, if the subcommand needs a setting that is neither in the
+ * environment nor among the settings that services have registered in the database.
  * @throws INVALID_SETTINGS
  */
 export async function checkSettings(
@@ -95,7 +95,8 @@ export async function checkSettings(
       `TASK_QUEUES is not set, and no service is registered in the project ${projectId}: set it to the full names of the queues`,
     );
   if (verb !== 'repair' || registry.delays.length > 0) return;
-  // Reached only if no service has registered delays. Otherwise a repair continues, and lists the
+  // No service has registered its delay settings, so `releaseOf` must find each queue's target in
+  // the environment, or throw. With registered settings, a repair skips this check and lists the
   // messages whose service is unknown.
   for (const queue of delays.namedQueues) releaseOf(queue);
   const mismatch = await operatorOf(runtime).delays.queueMismatch();

@@ -16,7 +16,7 @@ export type DelayCommand = { readonly json: boolean } & (
   | ConnectedCommand
 );
 
-/** A `delay` command that needs a connection, which is every verb except `plan`. */
+/** A `delay` subcommand that needs the database: every subcommand except `plan`. */
 export type ConnectedCommand =
   | { readonly verb: 'status'; readonly hours: number }
   | { readonly verb: 'repair' }
@@ -31,8 +31,8 @@ export type ConnectedCommand =
     };
 
 /**
- * Validates the operands and flags of a verb. An error names the invalid argument and the allowed
- * values.
+ * Validates the operands and flags of a `delay` subcommand. An error names the invalid argument and
+ * the allowed values.
  */
 export const delayCommandOf = (invocation: Invocation<'delay'>): DelayCommand => ({
   ...commandOf(invocation),

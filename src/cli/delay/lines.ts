@@ -44,7 +44,7 @@ export function linesOfStatus({ queues, ledger, tasks, lateness }: DelayStatus):
 const atMost = (boundMs: number | null): string =>
   boundMs !== null && Number.isFinite(boundMs) ? `${boundMs} ms` : 'more than a day';
 
-/** Advice for the most common causes of a failed release. */
+/** Advice for the most common errors in publishing a delayed message that is due. */
 const hints: Readonly<Record<string, string>> = {
   NOT_FOUND: 'check that the topic exists',
   PERMISSION_DENIED: "check that the release service's account may publish to the topic",
@@ -152,7 +152,7 @@ export function lineOfStoppedQueue({
   );
 }
 
-/** The messages of a refused command, by outcome. */
+/** The text to print for each reason why a change to a delayed message is refused. */
 export const refusals = {
   unknown: (id: string) => `refused: no delayed message has the id ${quoted(id)}`,
   cancelled: (id: string) => `refused: ${quoted(id)} is cancelled`,
@@ -161,7 +161,10 @@ export const refusals = {
     `refused: ${quoted(id)} has a different generation now; "delay get" shows it`,
 } as const;
 
-/** A cancel that is too late for the current occurrence still ends all later occurrences. */
+/**
+ * The output if a recurring message is cancelled too late to stop its current occurrence. All later
+ * occurrences are still cancelled.
+ */
 export const lineOfTooLate = (id: string): string => `${refusals.tooLate(id)}; it will not recur`;
 
 export const lineOfCancelled = (id: string, wasKnown: boolean): string =>

@@ -12,7 +12,7 @@ export type QueuePlan = {
   readonly needed: number;
   readonly queues: number;
   readonly isEnough: boolean;
-  /** The average dispatch rate of one queue. The next field is the maximum. */
+  /** The average number of tasks per second that each queue would dispatch. */
   readonly perQueuePerSecond: number;
   readonly mostPerQueuePerSecond: number;
   /**
@@ -20,7 +20,10 @@ export type QueuePlan = {
    * already scheduled stay in their queues.
    */
   readonly shareOfAnother: number;
-  /** One request per dispatch. A delay longer than `hopMs` needs an extra request for each hop. */
+  /**
+   * The App Engine requests per day, at one request per message. A delay too long for a single task
+   * (`hopMs`) is a chain of tasks, and needs one request for each.
+   */
   readonly requestsPerDay: number;
 };
 

@@ -14,7 +14,10 @@ import { localConsoleRoutes } from './local-console.ts';
 import { continueRoutes } from './saved-routes.ts';
 import { deployStack } from './stack.ts';
 
-/** Runs the emulator, the deployables and the console until SIGINT, SIGTERM or `POST /shutdown`. */
+/**
+ * Runs `dev` until SIGINT, SIGTERM or `POST /shutdown`: the emulator, the console, and local copies
+ * of the toolkit's Cloud Run functions and App Engine app.
+ */
 export async function runDev(
   { flags }: Invocation<'dev'>,
   environment: Environment,
@@ -82,14 +85,15 @@ function warnOfRoutes(routes: readonly Route[], log: Log): void {
 
 function replaceEnvironment(env: Environment, noProxy: string): void {
   for (const name of Object.keys(process.env)) if (!isKept(name)) delete process.env[name];
-  // With NODE_USE_ENV_PROXY, `fetch` and the sinks have already read the proxy variables, so only
-  // `no_proxy` can exempt hosts.
+  // With NODE_USE_ENV_PROXY, the HTTP clients have already read the proxy variables, so deleting
+  // those has no effect. Only `no_proxy` can still exempt hosts.
   Object.assign(process.env, env, { no_proxy: noProxy });
 }
 
 /**
- * The log for the deployables' warnings and errors. Omits failed sink calls, which have their own
- * output line, and work that a shutdown interrupts, which the next run repeats.
+ * The log for warnings and errors of the hosted functions. Omits failed calls to a route's URL,
+ * which have their own output line, and work that a shutdown interrupts, which the next run
+ * repeats.
  */
 function warningLog(isJson: boolean, stopping: Promise<unknown>): Log {
   const log = (isJson ? lineLog : terminalLog)((text) => process.stderr.write(text), 'warn');

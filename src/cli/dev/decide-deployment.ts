@@ -6,7 +6,8 @@ import { delayOptions } from '../../shared/delay/options.ts';
 import type { Route } from './decide-routes.ts';
 import { localQueue, type Resources } from './resources.ts';
 
-// Mirrors the Terraform module's deployment of routes and the delay function, with shorter waits.
+// This file gives `dev` the resources and settings that the Terraform module deploys for routes and
+// the delay function, but with shorter waits.
 
 export const project = 'local';
 export const delay = { name: 'ptk-delay', topic: 'ptk-delayed' } as const;
@@ -22,15 +23,15 @@ const ackDeadlineSeconds = requestSecondsFor(Number(routeDefaults.SINK_TIMEOUT_M
 
 const delayQueue = localQueue(project, delay.name);
 /**
- * The queues whose tasks `dev` releases. Includes the default queue of `connect`, whose publishers
- * may exit before their messages are due.
+ * The queues whose delayed messages `dev` publishes when they are due. Includes the default queue
+ * of `connect`, because a program that uses `connect` may exit before its messages are due.
  */
 export const releasedQueues = [delayQueue, localQueue(project, 'ptk')];
 
 const retryQueueOf = (name: string) => localQueue(project, `${name}-retries`);
 const deadLetterTopicOf = (name: string) => `projects/${project}/topics/${name}-dead-letter`;
 
-/** Settings with which the work of a killed process continues after `ms`. */
+/** Settings that shorten all leases to `ms`, so that the work of a killed process resumes soon. */
 export const shortLeases = (ms: number) => ({
   DEDUP_LEASE_MS: String(ms),
   FIFO_LEASE_MS: String(ms),
@@ -55,7 +56,8 @@ export const routeSettings = ({ name, url }: Route): Environment => ({
   SINK_CONCURRENCY: String(concurrency),
   TASK_QUEUES: retryQueueOf(name),
   DEDUP_TTL_SECONDS: String(retentionSeconds + longestRetentionSeconds + 86_400),
-  // With the short back-off of `dev`, the default limit would block a stream after a minute.
+  // Raise the attempt limit: `dev` retries quickly, so a failing message would use up the default
+  // limit and block its stream after a minute.
   FIFO_MAX_ATTEMPTS: String(maxAttempts),
   ERROR_DETAILS: 'on',
 });
@@ -64,8 +66,8 @@ const targetsOf = (routes: readonly Route[]) =>
   routes.flatMap(({ topic }) => (topic === delay.topic ? [] : topic));
 
 /**
- * The topic for delayed messages without `ptk-target`. A topic with a route is preferred, because
- * any other topic would drop the messages.
+ * The topic for delayed messages that name none in the attribute `ptk-target`. Prefers a topic of a
+ * `--route` flag, because any other topic has no subscription and would drop the messages.
  */
 export function finalTopicOf(routes: readonly Route[]): string {
   const targets = targetsOf(routes.filter(({ isActive }) => isActive));
@@ -113,8 +115,8 @@ export function resourcesOf(routes: readonly Route[], origin: string): Resources
       },
     },
   ]);
-  // Purge the wake-up tasks of an earlier run, which call that run's port. They hold no message,
-  // and a sweep replaces them.
+  // Purge the tasks that an earlier `dev` left in the retry queues, because they call its old port.
+  // Such tasks only wake a function and hold no message, and the periodic sweep creates new ones.
   const retryQueues = routes.map(({ name }) => ({ name: retryQueueOf(name), purge: true }));
   return {
     topics: [finalTopicOf(routes)],

@@ -28,7 +28,10 @@ export const clientVariables = (
   ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
 });
 
-/** The value of `no_proxy`. A proxy could reach neither the emulator nor a plain HTTP sink. */
+/**
+ * The value of `no_proxy`: the hosts of the emulator and of routes with `http://` URLs, which a
+ * proxy could not reach.
+ */
 export function directHosts(env: Environment, routes: readonly RouteFlag[]): string {
   const urls = [`http://${env.PUBSUB_EMULATOR_HOST}`, ...routes.map(({ url }) => url)];
   const names = urls.flatMap((url) => (url.startsWith('http:') ? new URL(url).hostname : []));

@@ -14,7 +14,7 @@ export const localNames: readonly string[] = ['localhost', '127.0.0.1', '[::1]']
 export function parseHost(value: string | undefined): string | undefined {
   if (value === undefined) return undefined;
   const host = checkedHost(value);
-  // The client would read `[::1]:8085` as the host `[`, and `dev` would never become ready.
+  // Google's gRPC client would read `[::1]:8085` as the host `[`, so `dev` would never be ready.
   if (isIPv6(host) && !isEveryNetwork(host))
     throw new UsageError(
       `--host is "${value}"; Google's Pub/Sub client for Node.js cannot call an IPv6 address, so pass a host name, an IPv4 address, or :: for every network`,

@@ -22,14 +22,14 @@ import { watchedSink } from './watched-sink.ts';
 type HostParts = {
   readonly env: Environment;
   readonly log: Log;
-  /** Whether a function may run its stored messages now. */
+  /** Whether the named function may process the messages that it has stored for later. */
   readonly isOpen: (name: string) => boolean;
   readonly report: (event: DevEvent) => void;
 };
 
 /**
- * Hosts the deployables in this process, so that Google's clients load only once. One server hosts
- * each function at `/NAME`, and the App Engine app at `/`.
+ * Hosts the toolkit's functions and its App Engine app in this process, so that Google's clients
+ * load only once. One server hosts each function at `/NAME`, and the app at `/`.
  */
 export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   const app = express();
@@ -46,8 +46,8 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
   const mount = (kind: Deployable, name: string, service: PushService) => {
     const handle = withProbes(kind, { SUBSCRIPTION: name }, httpFunction(service));
     app.use(`/${name}`, async (request, response) => {
-      // Drop wake-up tasks while the function is closed. The first sweep after it opens replaces
-      // them.
+      // While the function may not process stored messages, drop the tasks that would wake it. Its
+      // periodic sweep creates new tasks once it may run again.
       if ('x-cloudtasks-queuename' in request.headers && !isOpen(name)) response.status(204).end();
       else await handle(request, response);
     });
@@ -64,7 +64,7 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
     const loaded = await loadSink(runtime, '', { allowsPlainHttp: true });
     const sink = watchedSink(route, loaded, report);
     const service = await assembleRoute(runtime, sink);
-    // Wait for the registration, because the other commands look up routes in the registry.
+    // Wait until the route has recorded itself in the database, where other commands look for it.
     await runtime.registration.renewed();
     return mount('route', route.name, service);
   };
@@ -82,13 +82,18 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
 
   return {
     origin: server.url,
-    /** Starts the deployables; the resources must exist. @returns the jobs to run on a schedule */
+    /**
+     * Starts the functions and the App Engine app. Their topics and queues must already exist.
+     * @returns the jobs to run on a schedule
+     */
     async start(routes: readonly Route[]) {
       const active = routes.filter(({ isActive }) => isActive);
       const starting = [...active.map(startRoute), startDelay(routes), startAppEngine(routes)];
       return (await Promise.all(starting)).flat();
     },
-    /** Gives running sink calls a few seconds to finish, and stores their results. */
+    /**
+     * Gives running calls to the routes' URLs a few seconds to finish, and stores their results.
+     */
     async stop(): Promise<void> {
       await Promise.all(closers.map((close) => close()));
       await server.close();

@@ -20,7 +20,7 @@ export type DevEvent =
         readonly sequence: number | undefined;
         readonly attempt: number;
         readonly ms: number;
-        /** Why the sink call got no response. */
+        /** Why the call to the route's URL got no response. */
         readonly reason: string | undefined;
       };
     }

@@ -66,7 +66,8 @@ export async function deployStack({ emulator, pushLimits, env, routes, log, repo
 
   return {
     run(): void {
-      // With `standby`, the app leaves the tasks of other databases to the programs that own them.
+      // Register as a standby, so that a user's program that handles tasks of these queues gets
+      // them first. Its delayed messages may be in another database.
       const scope = { queues: releasedQueues, service: '', standby: true };
       emulator.tasks.serveAppEngine(host.origin, scope);
       for (const { name } of routes) setOpen(name, false);

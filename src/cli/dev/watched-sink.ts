@@ -7,7 +7,7 @@ import { pause, system } from '../../shared/core/time.ts';
 import { portOf, type Route, shownUrl } from './decide-routes.ts';
 import type { DevEvent, SinkResult } from './lines.ts';
 
-/** Error codes that mean that no request reached the sink. */
+/** Error codes that mean that no request reached the route's URL. */
 const unreachable = [
   'ECONNREFUSED',
   'EADDRNOTAVAIL',
@@ -20,8 +20,9 @@ const checkEveryMs = 500;
 const connectTimeoutMs = 5_000;
 
 /**
- * Reports each call of a sink. If nothing listens at the sink's URL, the attempt fails as in a
- * deployment, and the sink is reported as down until its port accepts a connection.
+ * Wraps the sink (the HTTP client that posts messages to a route's URL), and reports each call. If
+ * nothing listens at the URL, the attempt fails as in a deployment, and the URL is reported as down
+ * until its port accepts a connection.
  */
 export function watchedSink(
   { name: route, topic, url }: Route,

@@ -24,7 +24,8 @@ export function commandsOf(problem: Problem, shell: Shell): Commands {
   });
   const { action, cause, deadLetter, outOfOrder, failure } = problem.diagnosis;
   const further = [...replayCommandsOf(outOfOrder), ...errorCommandsOf(failure, problem)];
-  // A conflict has no recommended action, so suggest showing the dead letter to the operator.
+  // Some dead letters have no recommended action, such as two different messages with the same key.
+  // Suggest the command that shows the dead letter instead.
   const show =
     cause === 'dead-letter' && deadLetter
       ? toolkitCommand('dead-letters show', {}, deadLetter.id)

@@ -24,8 +24,8 @@ import { type Checked, type CheckResult, type Finding, merged } from './facts.ts
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
 
 /**
- * Turns diagnoses, dead letters and the liveness of services into findings. Makes no diagnosis
- * itself.
+ * Turns the diagnoses of stuck messages, the dead letters and the stopped services into findings.
+ * The diagnoses have already been made.
  */
 export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {
   const { only, unknown, isEmpty } = attention;
@@ -161,7 +161,9 @@ function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
 
 const [relay, delayed] = ['relay', 'delayed messages'];
 
-/** The `what` of a problem's finding. Problems that have the same fix get the same `what`. */
+/**
+ * The title (`what`) of a problem's finding. Problems that have the same fix get the same title.
+ */
 function whatOf(problem: Problem): string {
   const { cause, state, queue } = problem.diagnosis;
   if (cause === 'queue-stopped') return `queue ${queue}`;

@@ -5,7 +5,7 @@ import { decidePostgres } from './decide-postgres.ts';
 import { decideRetryQueues } from './decide-retry-queues.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
-/** The resources that were read and have no finding. Empty if every call was refused. */
+/** The passed checks: resources that were read and have no finding. Empty if no read succeeded. */
 export function checkedIn(facts: Facts, findings: readonly Finding[]): Checked[] {
   const { fields } = facts;
   const read = [

@@ -10,7 +10,7 @@ import { shortName } from '../../shared/core/names.ts';
 import type { Consuming } from './facts.ts';
 import type { SoundSettings } from './sound-settings.ts';
 
-// Chooses the consumer settings and the rules against which a subscription is checked.
+// This file chooses the consumer settings and rules against which a subscription is checked.
 
 const hasVariable = ({ environment }: SoundSettings, pattern: RegExp): boolean =>
   Object.keys(environment).some((name) => pattern.test(name));
@@ -34,10 +34,11 @@ export const hasVariablesOf = (sound: SoundSettings, subscription: string): bool
 
 /** Checks a subscription with the same rules that the consumer applies when it starts. */
 export function mismatchesOf(facts: SubscriptionFacts, { kind, fifo, ...dedup }: Consuming) {
-  // The delay function has no dedup keys.
+  // The delay function stores no deduplication keys, so only the back-off needs a check.
   if (kind === 'delay') return checkBackOff(facts);
   const general = [...checkKeys(facts, dedup), ...checkBackOff(facts)];
-  // A route always parks early messages, so its subscription may have ordering enabled.
+  // A route function always stores out-of-order messages instead of nacking them, so its
+  // subscription may have ordering enabled.
   if (kind === 'route')
     return [...general, ...checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs })];
   return [...general, ...(fifo ? checkFifoSubscription(facts, fifo) : [])];

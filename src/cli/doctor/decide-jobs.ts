@@ -13,7 +13,7 @@ export type WantedJob = JobTarget & {
   readonly accounts: readonly string[];
 };
 
-/** The scheduled commands of each kind of service, as in the Terraform modules. */
+/** The URL paths that Cloud Scheduler must call on each kind of service, as Terraform sets up. */
 const commands = {
   receive: ['work'],
   fifo: ['sweep', 'relay'],
@@ -61,14 +61,17 @@ function jobsFor({ url, command, accounts }: WantedJob, jobs: readonly Job[]): J
   );
   const atHost = named.filter(({ httpTarget }) => isSameService(url, httpTarget?.uri));
   if (atHost.length > 0) return atHost;
-  // Find a job with a wrong host by name: Terraform gives the job and the invoker account one
-  // prefix.
+  // No job calls this host, so look for a job with a wrong host. Terraform names a job
+  // PREFIX-COMMAND, and the account that pushes to the service PREFIX-invoker.
   return named.filter(({ name }) =>
     accounts.some((account) => shortName(name) === account.replace(/-invoker@.*/, `-${command}`)),
   );
 }
 
-/** With `features.route_relay = false`, Terraform adds this note to a route's `/sweep` job. */
+/**
+ * Whether a route is meant to have no `/relay` job. With `features.route_relay = false`, Terraform
+ * says so in the description of the route's `/sweep` job.
+ */
 export const declaresNoRelay = (description = ''): boolean => description.endsWith('(no relay)');
 
 const isLeftOut = (wanted: WantedJob, jobs: readonly Job[]): boolean =>
@@ -144,7 +147,7 @@ export function decideJobs(
   const outcomes = wanted.map((one): CheckResult => {
     const jobs = jobsFor(one, existing);
     const outcomes = jobs.map((job) => decideJob(place, one, job));
-    // One working job is enough.
+    // If several scheduled jobs call this URL, one correct job is enough.
     if (jobs.length > 0) return outcomes.find(({ checked }) => checked) ?? merged(outcomes);
     if (isLeftOut(one, existing)) return {};
     const [service = 'SERVICE', region = 'LOCATION'] = cloudRunOf(one.url);
@@ -157,7 +160,8 @@ export function decideJobs(
     const why =
       'no Cloud Scheduler job calls it, so work that a crash or a lost task leaves is not finished';
     if (one.command !== 'work') return { findings: [{ ...missing, level: 'error', why }] };
-    // A missing `work` job is not a finding, because doctor cannot check these exceptions.
+    // Report a missing `work` job only as "not checked": a service does not need that job in the
+    // following cases, which doctor cannot detect.
     const unless =
       "unless the service has cpu: 'always', or something else calls ptk.work or ptk.tick";
     return { notChecked: [{ ...missing, why: `${why}, ${unless}` }] };

@@ -224,9 +224,12 @@ export type Releasing = {
   readonly queue: string;
   readonly topic: string;
   readonly isOwnTopic: boolean;
-  /** Whether the release service has written to the probe's ledger entry. */
+  /**
+   * Whether the service that publishes due messages has begun to publish the test message, as the
+   * message's database record shows.
+   */
   readonly hasClaimed: boolean;
-  /** The HTTP status of a follow-up probe, sent after the release service refused the task. */
+  /** The HTTP status of a second test task, sent to learn why the service refused the first. */
   readonly refusal?: number | undefined;
 };
 
@@ -236,7 +239,10 @@ const failed = ({ release }: Releasing, why: string, command: string): CheckResu
   findings: [{ level: 'error', what: nameOf(release), why, command }],
 });
 
-/** The result if the release service has claimed the message but not published it. */
+/**
+ * The check's result if the service that publishes due messages found the delayed test message in
+ * the database, but did not publish it.
+ */
 function unpublished(place: DeploymentLocation, probe: Releasing, answer: string): CheckResult {
   const { release, topic, isOwnTopic } = probe;
   if (isOwnTopic) {
@@ -260,7 +266,10 @@ function unpublished(place: DeploymentLocation, probe: Releasing, answer: string
   );
 }
 
-/** The result if the release service has received the task but not claimed the message. */
+/**
+ * The check's result if the service that publishes due messages received the task, but left the
+ * test message's database record untouched.
+ */
 function untouched(place: DeploymentLocation, probe: Releasing, behaviour: string): CheckResult {
   if (place.postgres) {
     const why = `${behaviour} without touching the message, which suggests that it reads Firestore, or another database or schema`;
@@ -276,15 +285,15 @@ function untouched(place: DeploymentLocation, probe: Releasing, behaviour: strin
 }
 
 /**
- * Explains why the release service ended the task after `DELAY_MAX_ATTEMPTS` and created a later
- * task.
+ * The check's result if the service that publishes due messages gave up on the test message's task
+ * after `DELAY_MAX_ATTEMPTS`, and created a later task.
  */
 export const decideGivenUp = (place: DeploymentLocation, probe: Releasing): CheckResult =>
   probe.hasClaimed
     ? unpublished(place, probe, 'it reached DELAY_MAX_ATTEMPTS')
     : untouched(place, probe, 'it gave up');
 
-/** The result if the task has succeeded but its message is still waiting. */
+/** The check's result if the delayed test message is unpublished although its task succeeded. */
 export const decideEnded = (probe: Releasing): CheckResult =>
   failed(
     probe,
@@ -293,8 +302,8 @@ export const decideEnded = (probe: Releasing): CheckResult =>
   );
 
 /**
- * Explains why the release service does not publish the delayed probe. Returns `undefined` while
- * the probe's task may still succeed.
+ * Explains why the delayed test message has not been published. Returns `undefined` while the
+ * message's task may still succeed.
  */
 export function decideRelease(
   place: DeploymentLocation,

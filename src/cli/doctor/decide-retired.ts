@@ -15,7 +15,7 @@ function problemsIn(finding: Finding): readonly Problem[] {
 
 /**
  * Replaces all findings about a consumer that no longer has a subscription with a single finding.
- * The original fixes need a running worker, so they would change nothing.
+ * The fixes of the replaced findings need a running worker, so they would change nothing.
  */
 export function withRetiredConsumers(
   findings: readonly Finding[],

@@ -8,7 +8,8 @@ import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import type { CheckResult, DeploymentLocation, FoundSubscription } from './facts.ts';
 
-// Which URLs may be probed, and what their responses mean.
+// This file decides which URLs `doctor --live` may send test requests (probes) to, and what the
+// responses mean.
 
 type Endpoint = { readonly url: string; readonly token: CallerToken };
 type Fault = { readonly why: string; readonly command: string };
@@ -18,9 +19,12 @@ export type PushRoute = Endpoint & {
   readonly kind: 'receive' | FunctionKind;
   readonly subscription: string;
   readonly isUnwrapped: boolean;
-  /** Whether the service's registered version answers probes. */
+  /** Whether the service runs a toolkit version that recognises doctor's test requests. */
   readonly knowsProbes: boolean;
-  /** False for a function that has no background work, or may have none. */
+  /**
+   * Whether the endpoint needs Cloud Scheduler jobs. False for a function that has no background
+   * work, or may have none.
+   */
   readonly isScheduled: boolean;
 };
 
@@ -30,7 +34,7 @@ export type RouteFacts = {
   readonly registered: readonly RegisteredSubscription[];
   /** The kind of function that Terraform's outputs name for this subscription. */
   readonly deployed?: FunctionKind | undefined;
-  /** Whether tasks are known to call a release service. */
+  /** Whether delays are known to use the release service, which publishes messages when due. */
   readonly hasRelease: boolean;
 };
 
@@ -38,9 +42,10 @@ const isAfter030 = (version: string): boolean =>
   version.localeCompare('0.3.0', 'en', { numeric: true }) > 0;
 
 /**
- * Decides whether a push URL is known to be the toolkit's, and so may be probed. Other code might
- * mistake a probe for a message, and `createPush` might store a probe as a dead letter.
- * @returns the route, or the reason why the URL is not probed
+ * Decides whether a push URL is known to run the toolkit's code, and so may get a test request.
+ * Other code might mistake that request for a message, and `createPush` might store it as a dead
+ * letter.
+ * @returns the endpoint, or the reason why the URL is not tested
  */
 export function routeOf({
   name,
@@ -69,7 +74,8 @@ export function routeOf({
     token: { account, audience },
     isUnwrapped: push.isUnwrapped ?? false,
     knowsProbes: isAfter030(own?.version ?? ''),
-    // A dedup function stores dead letters and retries only if it has a queue.
+    // A dedup function needs scheduled jobs only for its stored dead letters and retries, and it
+    // stores those only if it has a queue.
     isScheduled:
       kind === 'dedup' ? own?.storesDeadLetters === true : kind !== 'delay' || hasRelease,
   };
@@ -115,8 +121,7 @@ export function isSettled(task: TaskState): boolean {
 }
 
 /**
- * Whether an HTTP status means that the release service, or whatever answers in its place, refused
- * a task without running it.
+ * Whether an HTTP status means that the target of a task rejected the request without running it.
  */
 export const isRefusal = (status: number): boolean => [400, 401, 403].includes(status);
 
@@ -138,8 +143,8 @@ const unsigned =
   'the token arrives without its signature, which Cloud Run has removed, so it is rejected. If the service allows no unauthenticated calls,';
 
 /**
- * Explains the release service's response to a probe; `undefined` if the status is not the
- * toolkit's.
+ * Explains how the service that publishes due messages answered a test task. Returns `undefined` if
+ * the status did not come from the toolkit's code.
  */
 export function releaseRefusalOf(
   place: DeploymentLocation,

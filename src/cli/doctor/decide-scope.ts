@@ -1,20 +1,20 @@
 import { type FunctionKind, functionKinds } from '../../operator/subscriptions/decide-function.ts';
 import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
 
-/** Why a part does not apply to a deployment, or false if it does. */
+/** Why the checks of a feature do not apply to a deployment, or false if they do apply. */
 type Absence = string | false;
 
 /** The parts that a deployment has, which determine what doctor checks. */
 export type Scope = {
   /**
-   * Whether the deployment consists of functions. Their REDIS_URL is a secret, and is not in
-   * Terraform's outputs.
+   * Whether the deployment consists of the toolkit's Cloud Run functions. Their REDIS_URL is a
+   * secret, and is not in Terraform's outputs.
    */
   readonly isFunctions: boolean;
   /** The kind of function that doctor's environment variables describe, if known. */
   readonly kind: FunctionKind | undefined;
   readonly usesRedis: boolean;
-  /** False for the variables of the delay function, which has no dedup keys. */
+  /** Whether the checked program stores deduplication keys. Only the delay function does not. */
   readonly keepsKeys: boolean;
   /** The collections that need their indexes and TTL policies, without the prefix. */
   readonly collections: readonly string[] | 'all';
@@ -47,12 +47,13 @@ function functionOf(environment: Environment): FunctionKind | undefined {
     TASK_QUEUES,
     DELAY_MODE,
   } = environment;
-  // Only a dedup function is given a key store. That distinguishes it from a route when the
-  // deployment's prefix contains "route".
+  // Terraform sets STORE to a value other than `postgres` only for a dedup function. That tells a
+  // dedup function from a route even if the deployment's name prefix contains "route".
   const mayBeRoute = SINK && TASK_QUEUES && (!STORE || STORE === 'postgres');
   if (mayBeRoute && /-route-[^/]+-dead-letter$/.test(DEAD_LETTER_TOPIC)) return 'route';
   const named = functionKinds.find((kind) => DEAD_LETTER_TOPIC.endsWith(`-${kind}-dead-letter`));
-  // A function with a sink has a queue only for its retries.
+  // A queue without SINK suggests the delay function. Functions with SINK may have a queue too, but
+  // only for their retries.
   if (TASK_QUEUES && !SINK) return named === 'delay' && DELAY_MODE ? named : undefined;
   if (named === 'fifo' && SINK) return named;
   const isDedup = STORE && (named === 'dedup' || CONSUMER.endsWith('-dedup'));

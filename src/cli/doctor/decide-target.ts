@@ -16,7 +16,7 @@ export type Target = {
   readonly environment: Environment;
   readonly scope: Scope;
   readonly subscriptions: readonly string[];
-  /** Each function is checked against its own variables. */
+  /** The deployed functions. Each is checked against its own environment variables. */
   readonly functions: readonly DeployedFunction[];
 };
 
@@ -57,8 +57,8 @@ export function targetOf(
   };
   const kinds = new Set((functions.length > 0 ? functions : deployed).map(({ kind }) => kind));
   const scope = first ? scopeOf(given, [...kinds], first.kind) : scopeOf(given);
-  // List the functions' subscriptions only with --live. Otherwise the list would filter out the
-  // stored work of the release service.
+  // Add the functions' subscriptions only with --live. Without --live, the list restricts the
+  // findings to those subscriptions, which would hide the delayed messages that are stuck.
   const ofFunctions = first && live ? functions.map(({ subscription }) => subscription) : [];
   const listed = named.length > 0 ? named : [...(output?.subscriptions ?? []), ...ofFunctions];
   const own = trimAndUnquote(given.SUBSCRIPTION ?? '');

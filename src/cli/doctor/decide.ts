@@ -305,11 +305,12 @@ function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts
     return { notChecked: [...absent, ...stored, ...uncheckedDeadLetters(topics)] };
   }
   const { findings, notChecked, notes } = decideAttention(attention.value, shellOf(place));
-  // Omit findings about messages held for another project. Such messages become overdue, but the
-  // usual fix would not publish them.
+  // If the database may be a copy, the toolkit holds back messages for the original project's
+  // topics. Omit the findings that these are overdue, because the usual fix would not publish them.
   const isHeld = ({ topic = '', consumer }: Pick<Finding, 'topic' | 'consumer'>) =>
     !consumer && heldWork.some(({ heldTopics }) => heldTopics.includes(topic));
-  // A deployment without the outbox has no outbox indexes, so its unread lists are not reported.
+  // A deployment without the outbox has no outbox indexes, so some queries are expected to fail. Do
+  // not report those as "not checked".
   return {
     findings: findings.filter((one) => ![one, ...(one.problems ?? [])].every(isHeld)),
     notes,
@@ -364,7 +365,7 @@ export function lossyDefaultsOf({
   };
 }
 
-/** Reports Redis as not checked, because only a write can show whether Redis keeps claims. */
+/** Reports Redis as not checked, because testing Redis needs a write. */
 export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
   usesRedis
     ? {

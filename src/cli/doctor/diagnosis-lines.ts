@@ -8,8 +8,8 @@ export const instant = (atMs: number): string =>
   new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
 /**
- * The label that starts a diagnosis line. Refines two states: `hung` also covers a run whose
- * process died, and `done` also covers messages that were not handled.
+ * The label that starts a diagnosis line. Usually the state, but more precise for two states:
+ * `hung` may mean that the handler's process died, and `done` that a message was never handled.
  */
 export function stateText({ state, cause, deadLetters }: Problem['diagnosis']): string {
   if (state === 'done') return deadLetters ? 'has dead letters' : cause;

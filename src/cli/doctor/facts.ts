@@ -32,7 +32,7 @@ export type PostgresLocation = {
   readonly schema: string;
   /** Whether Postgres was chosen only because DATABASE_URL is set. */
   readonly isImplied: boolean;
-  /** The URL as a shell word. */
+  /** The database's URL, quoted for use in a shell command. */
   readonly target: string;
 };
 
@@ -78,7 +78,7 @@ export type Topic = {
 
 export type FoundSubscription = {
   readonly topic: string;
-  /** Empty without a dead-letter policy. */
+  /** The topic of the subscription's dead-letter policy; empty if there is no policy. */
   readonly deadLetterTopic: string;
   readonly facts: SubscriptionFacts;
   /** Whether Pub/Sub deletes the subscription when it is idle. */
@@ -98,16 +98,17 @@ export type Consuming = {
   readonly kind?: FunctionKind | undefined;
   readonly leaseMs: number;
   readonly ttlSeconds: number;
-  /** `undefined` unless the consumer is known to be a fifo consumer. */
+  /** The rules for ordered consumption; `undefined` unless the consumer is known to keep order. */
   readonly fifo: FifoSubscriptionRules | undefined;
 };
 
 export type Subscription = {
   readonly name: string;
-  /** The value is `undefined` if the subscription does not exist. */
+  /** The subscription as Pub/Sub describes it. `value` is `undefined` if it does not exist. */
   readonly found: Told<FoundSubscription | undefined>;
   /**
-   * Set if a service checks the subscription against its own settings, which doctor does not know.
+   * The topic that a `connect` service has recorded for this subscription. Such a service checks
+   * the subscription against its own options, which doctor does not know.
    */
   readonly registeredTopic?: string | undefined;
   /** The settings of the function that receives the pushes. Overrides `Facts.consuming`. */
@@ -129,7 +130,7 @@ export type Fields = {
   readonly found: Told<readonly FieldSetting[]>;
 };
 
-/** The queue whose tasks wake a route, or a dedup or fifo function. */
+/** A Cloud Tasks queue whose tasks wake a function when one of its stored retries is due. */
 export type RetryQueue = { readonly name: string; readonly state: Told<QueueState> };
 
 export type Facts = {
@@ -144,14 +145,17 @@ export type Facts = {
     readonly firestore?: Told<Reach>;
     readonly tasks?: Told<Reach>;
   };
-  /** With Postgres, replaces `services.firestore`, `indexes` and `fields`. */
+  /**
+   * The state of the Postgres database. If set, `services.firestore`, `indexes` and `fields` do not
+   * apply.
+   */
   readonly postgres?: PostgresFacts;
   readonly topics: readonly Topic[];
   readonly subscriptions: readonly Subscription[];
   /** The consumer that the shell's variables describe. */
   readonly consuming: Consuming;
   readonly indexes: readonly Index[];
-  /** Absent if Firestore was not reached. */
+  /** The TTL policies and single-field indexes; absent if Firestore was not reached. */
   readonly fields?: Fields;
   readonly attention: Told<Attention>;
   readonly without: Scope['without'];
@@ -164,7 +168,10 @@ export type Facts = {
   readonly usesRedis: boolean;
 };
 
-/** A problem that doctor reports. A finding about messages also has their subject and diagnosis. */
+/**
+ * A problem that doctor reports. A finding about stuck messages also names their stream or key, and
+ * has their diagnosis.
+ */
 export type Finding = Partial<Problem> & {
   /** Set for dead letters whose retry would change the message order. */
   readonly outOfOrder?: OutOfOrder;
@@ -177,8 +184,8 @@ export type Finding = Partial<Problem> & {
   /** Lines with the last error and the advice. */
   readonly details?: readonly string[];
   /**
-   * The diagnosed problems that this finding summarises. The finding has the subject and diagnosis
-   * of the first problem.
+   * The diagnosed problems that this finding summarises. The finding's own stream, key and
+   * diagnosis are those of the first problem.
    */
   readonly problems?: readonly Problem[];
   readonly retries?: { readonly cause: string; readonly count: number };

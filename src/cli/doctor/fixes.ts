@@ -26,7 +26,10 @@ const names = {
   },
 } as const satisfies Readonly<Record<ServiceName, object>>;
 
-/** A back-off long enough for a lease to expire: five attempts take two and a half minutes. */
+/**
+ * The minimum back-off to suggest. Five delivery attempts then take two and a half minutes, which
+ * is long enough for the lease of a crashed worker to expire.
+ */
 const minimumBackOffSeconds = 10;
 const retries = safeRetries(minimumBackOffSeconds);
 
@@ -42,7 +45,10 @@ const js = (text: string): string => JSON.stringify(text);
  */
 const pubsubPath = () => createRequire(import.meta.url).resolve('@google-cloud/pubsub');
 
-/** Builds a fix: a call of the Pub/Sub client on an emulator, and otherwise a `gcloud` command. */
+/**
+ * Chooses the shell command of a Pub/Sub fix: on an emulator, a Node one-liner that runs `call` on
+ * the Pub/Sub client, and otherwise the `gcloud` command.
+ */
 const pubsubAt = (emulator: string | undefined) => (call: string, command: string) =>
   emulator === undefined
     ? command

@@ -34,7 +34,10 @@ import { type DeployedFunction, queuesOf } from './terraform-output.ts';
 export type Asked = {
   readonly sound: SoundSettings;
   readonly scope: Scope;
-  /** The subscriptions to check. If empty, the registered subscriptions, or on an emulator all. */
+  /**
+   * The subscriptions to check. If empty, doctor checks those that services have recorded in the
+   * database or, on an emulator, all subscriptions.
+   */
   readonly subscriptions: readonly string[];
   readonly functions?: readonly DeployedFunction[];
   readonly postgres?: PostgresTarget | undefined;
@@ -53,7 +56,10 @@ const mostEntries = 50;
  * five minutes at most.
  */
 const outboxLookAheadMs = 600_000;
-/** Multiplies the timeout of the diagnosis, which makes many requests in sequence. */
+/**
+ * Diagnosing stuck messages takes many requests in sequence, so it gets this many times the timeout
+ * of a single call.
+ */
 const diagnosisTimeoutFactor = 12;
 
 /** Queries the services concurrently, and changes nothing. */
@@ -246,8 +252,8 @@ async function subscriptionsOf(
   place: Asking,
 ): Promise<readonly Subscription[]> {
   const readNamed = async (name: string): Promise<Subscription> => {
-    // `connect` takes its settings from its options, so the variables of this shell say nothing
-    // about them.
+    // A service that uses `connect` is configured by options in its code, so this shell's variables
+    // cannot be used to check its subscription.
     const own = registered.find(
       (one) => shortName(one.name) === shortName(name) && one.service.program === 'connect',
     );
@@ -269,7 +275,8 @@ async function subscriptionsOf(
     topics.size > 0
       ? { value: [] }
       : { unchecked: 'none is registered, and neither --subscription nor SUBSCRIPTION names one' };
-  // A project in the cloud may have the subscriptions of many other programs.
+  // Check all subscriptions of the project only on an emulator: a project in the cloud may have the
+  // subscriptions of many other programs.
   const others =
     place.emulators.pubsub && !(isNarrowed && topics.size > 0)
       ? await told(place, all, [], 'pubsub.viewer')

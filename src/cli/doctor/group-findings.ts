@@ -58,8 +58,8 @@ function remedyOf(group: CauseGroup, shell: Shell): Finding {
       };
     case 'missing': {
       const skip = toolkitCommand('subscriptions skip-lost', {}, cause.subscription);
-      // A restored database causes the same symptom, and then a seek recovers the messages. So
-      // recommend inspecting and not skipping.
+      // The messages may only seem lost because the database was restored, and then a seek recovers
+      // them. In that case, recommend inspecting the streams instead of skipping the messages.
       const isUnseen = cause.reason === 'publisher-unseen';
       return {
         level: 'error',

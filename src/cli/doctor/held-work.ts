@@ -5,7 +5,10 @@ import type { Facts } from './facts.ts';
 
 const maxDelays = 50;
 
-/** A warning for each project whose outbox entries or delayed messages this project holds. */
+/**
+ * If the database may be a copy of another project's database, the toolkit does not publish the
+ * outbox entries and delayed messages for that project's topics. Returns a warning per project.
+ */
 export async function heldWorkFindings(
   { store, projectGuard, config: { projectId } }: OpenRuntime,
   outboxTopics: readonly string[],

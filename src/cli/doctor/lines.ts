@@ -16,7 +16,10 @@ const colours = {
 export const coloured = (level: keyof typeof colours): string =>
   styleText(colours[level], level, { stream: process.stdout });
 
-/** Adds the location to every suggested command, so that each reaches the data that was checked. */
+/**
+ * Adds the project and database flags to every suggested command, so that each command reaches the
+ * data that was checked.
+ */
 export function locatedResult<Part extends CheckResult>(outcome: Part, location: Location): Part {
   const add = <One extends Partial<Pick<Finding, 'command' | 'otherCommands'>>>(one: One): One => ({
     ...one,
@@ -52,7 +55,10 @@ export const problemLines = (
   ...notChecked.flatMap((one) => linesOf('not checked', one, ownCommand)),
 ];
 
-/** Checks that a project may have hundreds of: the prefix of their `what`, and their summary. */
+/**
+ * Kinds of passed checks that may number hundreds, and are then printed as one line. Each entry has
+ * the prefix that identifies the kind, and the subject and text of that line.
+ */
 const repeated = [
   ['service of ', 'services of subscriptions', 'none has stopped'],
   ['subscription ', 'subscriptions', 'no problem found'],
@@ -97,7 +103,8 @@ export function summaryLines(
             'If Terraform manages a resource or a setting, change its inputs instead: the next apply undoes a manual fix.',
           ]),
     ];
-  // A note about a consumer concerns messages, so the summary must not say that nothing is wrong.
+  // A warning that names a consumer is about its messages, so the summary must not say that nothing
+  // is wrong.
   if (checked.length > 0 && notes.some(({ consumer }) => consumer !== undefined))
     return [`no error was found, but read the warnings above${left}`];
   if (checked.length > 0) return [`nothing is wrong with what was checked${left}`];
@@ -110,6 +117,6 @@ export function summaryLines(
   ];
 }
 
-/** 1 for a finding, and 2 if nothing could be checked. */
+/** The exit code: 1 if there is a finding, 2 if nothing could be checked, and otherwise 0. */
 export const exitCodeOf = ({ findings, checked }: Required<CheckResult>): number =>
   findings.length > 0 ? 1 : checked.length > 0 ? 0 : 2;

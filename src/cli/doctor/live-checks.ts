@@ -38,7 +38,7 @@ import { readPostgres } from './read-postgres.ts';
 import { type Need, readTopic } from './read-pubsub.ts';
 import { queuesOf } from './terraform-output.ts';
 
-// The steps of `doctor --live` that only read.
+// This file holds the steps of `doctor --live` that change nothing.
 
 const isSound = ({ findings = [] }: CheckResult): boolean => findings.length === 0;
 const skipped = (what: string, why: string): CheckResult => ({ notChecked: [{ what, why }] });
@@ -138,7 +138,8 @@ export async function checkTopics(
   const byName = new Map(
     needs.filter(({ name }) => name !== '').map((need) => [nameIn(need.name, place), need]),
   );
-  // With DEAD_LETTER_TOPIC, only Pub/Sub itself publishes to the topic of a dead-letter policy.
+  // The topics that need a publish grant. With DEAD_LETTER_TOPIC, the service sends its dead
+  // letters there, and only Pub/Sub itself publishes to the topic of a dead-letter policy.
   const published = [
     ...named,
     ...(settings.DEAD_LETTER_TOPIC ? [settings.DEAD_LETTER_TOPIC] : letters),
@@ -170,8 +171,8 @@ export async function checkSubscriptions(
     const exists = usableSubscriptionsOf(facts, () => []);
     if (!isSound(exists)) return exists;
     const [one] = foundIn([subscription]);
-    // Whether the subscription is pulled is known only once it can be read, so check that grant
-    // first.
+    // Only a pull subscription needs the `consume` permission. If the subscription could not be
+    // read, its type is unknown, so check the permission to read it instead.
     const needed: Permission = one ? 'pubsub.subscriptions.consume' : 'pubsub.subscriptions.get';
     const grants = one?.found.push
       ? {}
@@ -249,7 +250,7 @@ export async function checkQueues(live: Live): Promise<CheckResult> {
   const { queues: own } = runtime.config.delays;
   const queues = [...new Set([...own, ...queuesOf(live.functions)])];
   if (queues.length === 0) return skipped('queues', noQueues);
-  // A function with a sink never deletes a task.
+  // The dedup, fifo and route functions never delete a task, so they need no permission for that.
   const needed: readonly Permission[] =
     live.scope.isFunctions && live.scope.keepsKeys
       ? ['cloudtasks.tasks.create']
@@ -294,8 +295,9 @@ export async function checkQueues(live: Live): Promise<CheckResult> {
 }
 
 /**
- * Checks that the release service reads this database. On App Engine, the service records itself in
- * the database that it reads. For any other release service, the delay probe gives the answer.
+ * Checks that the service that publishes due messages (the release service) reads this database. On
+ * App Engine, that service records itself in the database that it reads. Elsewhere, only the
+ * delayed test message can show which database it reads.
  */
 export async function checkReleaseDatabase({ place, scope, runtime }: Live): Promise<CheckResult> {
   const what = 'release database';

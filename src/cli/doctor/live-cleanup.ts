@@ -26,9 +26,9 @@ const unlessGone = (deleting: Promise<unknown>) =>
   });
 
 /**
- * Cancels a delayed probe and deletes its task.
- * @returns whether the ledger entry may be deleted. A release service that finds no entry for its
- *   task publishes a dead letter
+ * Cancels a delayed test message and deletes its task.
+ * @returns whether the message's database record may be deleted. A task that still runs and finds
+ *   no record would publish a dead letter
  */
 async function endDelay(live: Live, id: string): Promise<boolean> {
   const { runtime } = live;
@@ -65,8 +65,8 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
  * @returns whether the task is known to have no running attempt
  */
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
-  // A worker that has begun a stored task has claimed its entry, or does so within the grace
-  // period.
+  // A task that is stored in the database needs no wait here: a worker that has begun it has
+  // already claimed the message's record, or does so within `graceMs`.
   if (isStoredQueue(queue)) return true;
   const { clock } = system;
   const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
@@ -82,7 +82,7 @@ async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promi
   }
 }
 
-/** Deletes the tasks that have probed URLs, and their temporary queue. Safe to repeat. */
+/** Deletes the tasks that sent test requests to URLs, and their temporary queue. Safe to repeat. */
 export async function removeRouteProbes({ admin }: Live, names: readonly string[] = []) {
   const queues = names.filter((name) => !name.includes('/tasks/'));
   const tasks = names.filter((name) => !queues.some((queue) => name.startsWith(queue)));
@@ -106,7 +106,8 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
   const streams = [names.ordered, names.committed];
   const deleteTopic = async () => {
     await unlessGone(pubsub.subscription(names.topic).delete());
-    // A release that still has the task would fail on a missing topic.
+    // Keep the topic while a delayed test message may still be published, which would fail without
+    // it.
     if (delayIds.length === ids.length) await unlessGone(pubsub.topic(names.topic).delete());
   };
   const deleted = await Promise.allSettled([

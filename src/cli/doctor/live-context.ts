@@ -19,8 +19,8 @@ export type Live = {
   /** True on an emulator that is known to enforce no permissions. */
   readonly allowsAll?: boolean;
   /**
-   * The runtime for checks and cleanup. The probes have their own runtime, which is closed before
-   * the cleanup.
+   * The clients and stores for checks and cleanup. The test messages use a second set, which is
+   * closed before the cleanup.
    */
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;

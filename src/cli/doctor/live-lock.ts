@@ -4,17 +4,18 @@ import { refuseUnreadable, settledGet, settledPut } from '../../shared/core/reco
 import { system } from '../../shared/core/time.ts';
 
 const lockKey = coordinationIds.probeLock;
-/** The lock's lease, and so the longest wait behind a run that was killed. */
+/** The lock expires after this time, which is the longest wait for a doctor that was killed. */
 const leaseMs = 15_000;
 const renewEveryMs = 3_000;
 /**
- * The most earlier runs that the lock lists. Runs that cannot be cleaned up eventually drop out.
+ * The lock's record lists at most this many earlier runs of `doctor --live` that need a cleanup.
+ * Runs whose cleanup keeps failing eventually drop out.
  */
 const mostRuns = 20;
 
 /**
- * Lets one run at a time use the probe subscription. A run is listed in the lock before it creates
- * anything, so that the next run can remove its leftovers.
+ * Lets only one `doctor --live` at a time use the test subscription. Each run adds itself to the
+ * lock's record before it creates anything, so that the next run can remove its leftovers.
  * @param onLost called if another run has taken over, for example after this process was suspended
  */
 export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void) {
@@ -34,7 +35,7 @@ export function createLock(store: ProbeStore, run: ProbeRun, onLost: () => void)
   };
   const renewLater = () => {
     cancel = system.clock.after(renewEveryMs, () => {
-      // After a failure the next renewal tries again.
+      // Ignore a failed renewal of the lock, because the next renewal tries again.
       writing = writing
         .then(renew)
         .catch(() => {})

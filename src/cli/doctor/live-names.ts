@@ -1,6 +1,9 @@
 import type { ProbeRun } from '../../shared/backends/store/probes.ts';
 
-/** The names of everything that a run creates. The run's name is also used as its consumer name. */
+/**
+ * The names of everything that one run of `doctor --live` creates. The run's own name also serves
+ * as its consumer name.
+ */
 export const namesOf = ({ name }: Pick<ProbeRun, 'name'>) => ({
   /** The name of the temporary topic and of its subscription. */
   topic: `${name}-probe`,

@@ -22,14 +22,17 @@ import type { Until } from './live-steps.ts';
 import { followUpsOf, readTask } from './live-tasks.ts';
 
 const delayMs = 1_000;
-/** How long doctor lets a running worker release a stored probe before doing so itself. */
+/**
+ * How long doctor waits for a running worker to publish a due test message that is stored in the
+ * database. After that, doctor publishes the message itself.
+ */
 const workersFirstMs = 1_000;
-/** The delay of the probe that is cancelled: long enough that it is never due during a run. */
+/** The delay of the test message that gets cancelled: long enough that it never becomes due. */
 const cancelledDelayMs = 3 * 3_600_000;
 
 /**
- * The probes of one run. They use the runtime of `connect`, without its relay and without the
- * user's dead-letter topic.
+ * The steps of `doctor --live` that send test messages (probes). They use the same code as
+ * `connect`, but run no outbox relay and do not use the user's dead-letter topic.
  */
 export function createProbes(
   live: Live,
@@ -44,7 +47,8 @@ export function createProbes(
     postgres,
     delays: { storesTasks },
   } = live.runtime.config;
-  // An emulator has no App Engine, so on an emulator `connect` releases its own messages.
+  // An emulator has no App Engine app to handle the tasks of delayed messages, so this process
+  // handles them itself, as `connect` does.
   const standsIn =
     !storesTasks &&
     place.emulators.tasks !== undefined &&
@@ -77,7 +81,8 @@ export function createProbes(
   let duplicates = 0;
   const meter: Meter = {
     record: (name) => void (name === 'ptk.dedup.duplicates' && duplicates++),
-    // Gauges are never collected, so that doctor does not take the gauge lease from the services.
+    // Never collect gauges. Only the holder of a lease reports them, and doctor must not take that
+    // lease from the running services.
     observe: () => () => {},
   };
   const runtime = openRuntime(config, { ...clients, log, meter });
@@ -125,7 +130,7 @@ export function createProbes(
       return release(...call);
     };
     const listener = Object.assign(noting, { fetch: release.fetch });
-    // With `standby`, the listener gets only the tasks of its own service.
+    // Register as a standby under this run's name, so that doctor gets no other service's tasks.
     standIn ??= serveReleases(runtime, listener, {
       queues: config.delays.queues,
       service: run.name,
@@ -134,7 +139,10 @@ export function createProbes(
     return standIn;
   };
 
-  /** Releases the delayed probe, and no other message, unless a worker is faster. */
+  /**
+   * Waits until the delayed test message that is stored in the database is published. Unless a
+   * worker is faster, doctor publishes that message itself, and no other.
+   */
   const releaseStored = async (until: Until): Promise<CheckResult> => {
     const [{ scheduler }, { release }] = await Promise.all([
       runtime.delays.services(),
@@ -234,8 +242,8 @@ export function createProbes(
         { key: names.committed, stream: names.committed, text },
         { key: names.unordered, text },
       ];
-      // Use the store's own transaction. On Firestore, a user transaction would leave a commit
-      // receipt that the cleanup cannot find.
+      // Use the toolkit's internal transaction. On Firestore, the transaction API for users would
+      // leave an extra document (a commit receipt) that the cleanup cannot find.
       await (await runtime.store()).transaction((transaction) =>
         runtime.publish(topic, messages, transaction),
       );
@@ -283,8 +291,8 @@ export function createProbes(
         if ('unchecked' in state) return undefined;
         const later = state.value || !followUp ? undefined : await readTask(live, followUp);
         if (later && 'unchecked' in later) return undefined;
-        // Read the entry after the task, so that the entry shows what the failed attempt wrote. A
-        // claimed entry never becomes pending again.
+        // Read the message's record after its task, so that the record shows what the failed
+        // attempt wrote. Once publishing has begun, the record never returns to `pending`.
         const latest = await entryOf(names.delayed);
         const { state: now } = latest.record;
         const releasing = { ...probe, hasClaimed: now === 'releasing' };
@@ -292,8 +300,9 @@ export function createProbes(
         if (later?.value) return decideGivenUp(place, releasing);
         if (!state.value)
           return now === 'pending' && latest.task === task && decideEnded(releasing);
-        // Ask for the reason with another probe only if the release service refuses tasks. Versions
-        // up to 0.2.0 would leave an unknown task in the queue.
+        // Send a second test task to learn the reason, but only if the service rejects tasks. A
+        // service of version 0.2.0 or earlier that accepts tasks would leave that unknown task in
+        // the queue.
         const refusal =
           now === 'pending' && isRefusal(httpStatusOf(state.value))
             ? await routes.askRelease(until, config.delays.release, first.queue)

@@ -31,12 +31,12 @@ const taskRoles = {
   'cloudtasks.tasks.delete': 'cloudtasks.taskDeleter',
 };
 
-/** The request of a probe, which every version of the route's code ignores or rejects. */
+/** The test request for a push URL. Every toolkit version ignores or rejects this request. */
 function requestOf({ kind, subscription, url, token }: PushRoute) {
   const request = { url, ...oidcFieldsOf({ url, token }) };
-  // A function up to 0.3.0 would turn a POST into a dead letter.
+  // Use PUT, because a function of version 0.3.0 or earlier would make a POST a dead letter.
   if (kind !== 'receive') return { ...request, httpMethod: 'PUT' };
-  // A receiver of 0.3.0 treats this body as a wake-up, and runs only work that is due anyway.
+  // A push handler of version 0.3.0 reads this body as a request to run work that is due anyway.
   const body = wakeBodyOf({ subscription: shortName(subscription), atMs: 0 });
   const headers = { 'Content-Type': 'application/json' };
   return { ...request, httpMethod: 'POST', headers, body: Buffer.from(body).toString('base64') };
@@ -115,7 +115,7 @@ export function createRouteProbes(
     notChecked: [{ what: 'push URLs', why, command }],
   });
 
-  /** The service's first queue, or else a temporary one. */
+  /** Chooses the queue for test requests: the service's first queue, or else a temporary queue. */
   const openQueue = async (routes: readonly PushRoute[]): Promise<string | CheckResult> => {
     const [own] = runtime.config.delays.namedQueues;
     if (own !== undefined) {
@@ -177,14 +177,15 @@ export function createRouteProbes(
     },
 
     /**
-     * Sends a probe to learn why the release service refuses tasks.
+     * Sends a test task to learn why the service that publishes due messages refuses tasks.
      * @returns the HTTP status of the response, if there is a response and it is not a success
      */
     async askRelease(until: Until, release: ReleaseTarget, queue: string) {
       const id = probeIdOf(run, { kind: 'release' });
       const name = `${queue}/tasks/${id}`;
-      // The body is harmless if the service accepts the task after all: 0.3.0 sees a wake-up, and
-      // earlier versions see a newer format, which they leave in the queue.
+      // The body is harmless if the service accepts the task after all. Version 0.3.0 only runs
+      // work that is due anyway, and earlier versions see an unknown format and leave the task in
+      // the queue.
       const body = Buffer.from(JSON.stringify({ ptkWake: 1, subscription: run, v: 2 }));
       const scheduler = runtime.tasks.schedulerFor(release);
       await create(name, () =>

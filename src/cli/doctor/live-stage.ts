@@ -29,8 +29,8 @@ const temporarySubscription = {
 };
 
 /**
- * Prepares the topic, the subscription and the lock for one run's probes, and removes everything
- * afterwards.
+ * Prepares the topic, the subscription and the lock for the test messages of `doctor --live`, and
+ * removes everything afterwards.
  */
 export async function createStage(
   live: Live,
@@ -138,7 +138,7 @@ export async function createStage(
   return {
     probes,
     routes,
-    /** Whether delayed probes have a queue, or need none. */
+    /** Whether delayed test messages can be sent: a queue exists, or the database stores tasks. */
     hasQueue: () => storesTasks || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
     async setUp(until: Until): Promise<CheckResult> {
@@ -167,7 +167,8 @@ export async function createStage(
       const [routeResources] = await Promise.all([routes.close(), probes.close(), creating]);
       toClean = { ...toClean, routeResources };
       const runs = await lock.runs();
-      // A deployment without a database has no lock.
+      // A deployment without a database has no lock that lists this run, so delete its tasks
+      // directly.
       if (runs.length === 0 && routeResources.length > 0) {
         await removeRouteProbes(live, routeResources);
         return { checked: [{ what: 'cleanup', found: 'the tasks are removed' }] };

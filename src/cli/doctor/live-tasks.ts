@@ -13,16 +13,17 @@ export const readTask = ({ place, admin }: Live, task: string) =>
     [grpcCode.failedPrecondition, undefined],
   ]);
 
-/** The minimum time between two follow-up tasks (see `followUpsOf`). */
+/** The minimum time between the replacement tasks of a delayed message (see `followUpsOf`). */
 const intervalMs = 60_000;
-/** Enough follow-up tasks to cover more than the longest step. */
+/** The most replacement tasks to look for. They span more time than the longest step takes. */
 const mostFollowUps = 100;
 
 /**
- * Lists the follow-up tasks of a delayed message. After `DELAY_MAX_ATTEMPTS`, the release service
- * ends the task, and creates a later task under a name that the ledger does not record.
- * @param queues the release service's queues
- * @returns every name that a follow-up task may have by now, oldest first
+ * Lists the tasks that may have replaced a delayed message's first task. After
+ * `DELAY_MAX_ATTEMPTS`, the service that publishes due messages ends a task, and creates a later
+ * task whose name is not stored in the database.
+ * @param queues that service's queues
+ * @returns every name that a replacement task may have by now, oldest first
  */
 export function followUpsOf(
   record: DelayRecord,

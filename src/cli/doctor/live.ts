@@ -42,8 +42,8 @@ export type LiveCall = {
   readonly functions: readonly DeployedFunction[];
   readonly subscriptions: readonly string[];
   /**
-   * The subscriptions of functions. Only their URLs and schedules are checked, because the service
-   * has no grants on these subscriptions.
+   * The subscriptions of the toolkit's functions. Only their push URLs and scheduled jobs are
+   * checked, because the service that doctor runs as has no grants on these subscriptions.
    */
   readonly functionSubscriptions: readonly string[];
   readonly postgres: PostgresTarget | undefined;
@@ -258,9 +258,9 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
 }
 
 /**
- * For each kind of probe, the reason why it cannot be sent, or false. The kinds are all probes,
- * probes that query, delayed probes, and URL probes (`tasks`). Each cause is reported once, by its
- * own step.
+ * Why each kind of test message cannot be sent, or false if it can. `all` stops every test,
+ * `queries` those that query the database, `delays` those of delayed messages, and `tasks` the test
+ * requests to URLs. The step that found the cause has already reported it.
  */
 type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays' | 'tasks']: string | false };
 
@@ -323,7 +323,10 @@ async function check(
   };
 }
 
-/** @returns why no further probe can be sent */
+/**
+ * Runs the steps that send test messages.
+ * @returns the reason why no further test message can be sent, or false
+ */
 async function probe(
   { probes, setUp, hasQueue }: Stage,
   run: Run,

@@ -9,7 +9,7 @@ import { urlWordOf } from '../command-line/location.ts';
 import { type Asking, timed } from './ask.ts';
 import type { PostgresFacts, PostgresLocation } from './facts.ts';
 
-/** The Postgres database that doctor looks at. Only `place` may be printed. */
+/** The Postgres database that doctor checks. Print only `place`: `address` may hold a password. */
 export type PostgresTarget = {
   readonly address: PostgresAddress;
   readonly place: PostgresLocation;

@@ -22,8 +22,8 @@ export async function readRoutes(live: Live, names: readonly string[]): Promise<
   const registry =
     scope.without.database || names.length === 0 ? undefined : await told(place, runtime.registry);
   const registered = registry && 'value' in registry ? registry.value.subscriptions : [];
-  // Only the variables of the delay function, or of a service that shares its queues, show whether
-  // tasks call a release service.
+  // Whether delayed messages are published by a service that Cloud Tasks calls. Only the variables
+  // of the delay function, or of a service that shares its queues, can show that.
   const hasRelease =
     settings.DELAY_MODE === 'handler' &&
     settings.TASK_QUEUES !== '' &&

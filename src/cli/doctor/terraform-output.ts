@@ -12,7 +12,7 @@ type Variables = Readonly<Record<string, string>>;
 
 /** A function that Terraform's root module has deployed. */
 export type DeployedFunction = {
-  /** Its key in the outputs, such as `fifo` or `route-billing`. */
+  /** The function's key in Terraform's outputs, such as `fifo` or `route-billing`. */
   readonly name: string;
   readonly kind: FunctionKind;
   readonly variables: Environment;
@@ -21,16 +21,22 @@ export type DeployedFunction = {
 };
 
 export type TerraformOutput = {
-  /** The variables of a single service; absent if the outputs have only those of the functions. */
+  /**
+   * The environment variables of the user's own service; absent if Terraform's outputs describe
+   * only the toolkit's functions.
+   */
   readonly variables?: Variables;
-  /** The full names of that service's subscriptions. */
+  /** The full names of the subscriptions of the user's own service. */
   readonly subscriptions: readonly string[];
   /**
-   * The subscriptions of the root module's functions, if the outputs also describe a single
-   * service.
+   * The subscriptions of the toolkit's functions, if Terraform's outputs describe both these
+   * functions and the user's own service.
    */
   readonly functionSubscriptions?: readonly string[];
-  /** The dedup function is listed last, because its variables may name no database. */
+  /**
+   * The deployed functions. The dedup function is last, because doctor takes the database from the
+   * first function, and the dedup function may have none.
+   */
   readonly functions?: readonly DeployedFunction[];
 };
 
@@ -41,7 +47,7 @@ const isVariables = (value: unknown): value is Variables =>
 const fullNames = (values: readonly unknown[]): string[] =>
   values.map(String).filter((name) => /^projects\/[^/]+\/subscriptions\/[^/]+$/.test(name));
 
-/** The keys of an output that belong to functions. */
+/** Finds the keys of a Terraform output that name functions, such as `fifo` or `route-billing`. */
 const functionKeysIn = (output: object) =>
   functionKinds.flatMap((kind) =>
     Object.keys(output)

@@ -36,8 +36,8 @@ export function decideSteps({ indexes, fieldOverrides }: IndexFile, existing: Ex
     .map((field): Step => {
       const step = fieldStep(field, existing);
       const { what, collection } = step;
-      // A `*` exemption waits until the collection's own indexes are ready, because running
-      // services use the automatic indexes until then.
+      // Exempt all fields (`*`) from automatic indexing only once the collection's own indexes are
+      // ready, because running services use the automatic indexes until then.
       const isEarly =
         field.fieldPath === '*' &&
         queried.some((other) => other.collection === collection && other.state !== 'ready');

@@ -21,12 +21,9 @@ export type MonthPlan = Omit<Offer, 'tradeOffs'> & {
   readonly prices: Prices;
   readonly items: readonly Item[];
   readonly limits: readonly Limit[];
-  /** Every setup with the same features and the same `via`, the cheapest first. */
+  /** All setups with the same features and the same way of running (`via`), the cheapest first. */
   readonly ways: readonly Offer[];
-  /**
-   * The name of the cheapest setup within the hard limits. The next field also excludes setups with
-   * a trade-off.
-   */
+  /** The name of the cheapest setup that exceeds no hard limit; `null` if there is none. */
   readonly cheapest: string | null;
   readonly cheapestWithoutTradeOff: string | null;
 };
@@ -79,8 +76,8 @@ export function planMonth(
 }
 
 /**
- * The setups to compare with `asked`. They have the same `via`, because the cost of the user's own
- * processes is unknown, and so cannot be compared with the cost of functions.
+ * The setups to compare with the one that the user asked for. All run in the same way (`via`),
+ * because the unknown cost of the user's own processes cannot be compared with that of functions.
  */
 function alternativesOf(
   table: readonly CountedWay[],
@@ -90,10 +87,10 @@ function alternativesOf(
   const consumers = table
     .map(({ way }) => way)
     .filter(({ via, order, delay }) => via === asked.via && !delay && !order === !asked.order)
-    // Omit setups with in-process waiting, whose savings depend on how pushes spread over
-    // instances.
+    // Omit setups that keep out-of-order messages waiting in memory, because their savings depend
+    // on how pushes spread over instances.
     .filter(({ waits }) => !waits)
-    // `commitEvery` saves nothing unless some messages arrive early or together.
+    // `commitEvery` saves nothing unless some messages arrive out of order or in bursts.
     .filter(({ commitEvery }) => !commitEvery || early + together > 0);
   if (!asked.delay) return consumers;
   const modes = asked.via === 'functions' ? delays : [asked.delay];

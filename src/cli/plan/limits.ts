@@ -92,8 +92,8 @@ function ofGrowingIndexes({ order }: Way, load: Load, usage: Usage): Limit[] {
       `spread the messages over ${unitsNeeded(used, most)} ${over}`,
     );
   const prefixes = 'values of COLLECTION_PREFIX';
-  // The bill assumes that early messages of `connect` wait in the process. They are still parked
-  // once a gap lasts 5 s, so this limit counts them as parked.
+  // The bill assumes that `connect` keeps out-of-order messages in memory. It does store (park)
+  // them once a gap in the sequence lasts 5 s, so this limit assumes that all of them are stored.
   const parked = Math.max(writes('parked'), 2 * load.early * load.perSecond);
   return [
     row(

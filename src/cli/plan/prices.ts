@@ -21,8 +21,8 @@ const amounts = {
 };
 
 /**
- * `date` is when the table was compiled, from older copies and quotations of Google's lists:
- * docs/internals/cost-model.md names them.
+ * Google Cloud's list prices. The table was compiled on `date`, from older copies and quotations of
+ * Google's price lists, which docs/internals/cost-model.md names.
  */
 export const listPrices = {
   date: '2026-12-25',

@@ -4,7 +4,8 @@ import type { Counts } from './ways.ts';
 // of workers. The constants are fitted to the counts of test/cli/unit/plan-fleet.release.test.ts.
 
 /**
- * The operations for one record that is stored, claimed and deleted.
+ * The database operations for a retry or delayed task that waits in the database: its record is
+ * written, claimed by a worker, and deleted.
  * @param perSecond the rate of such records
  */
 export function storedWaitCounts(collection: string, perSecond: number): Counts {
@@ -19,7 +20,8 @@ export function storedWaitCounts(collection: string, perSecond: number): Counts 
 }
 
 /**
- * The reads per record that standby workers add. They check at intervals until they become idle.
+ * The extra reads per stored retry or task that the other workers cause. While one worker runs the
+ * due records, the others poll at intervals in case it fails, until no work is left.
  */
 export function standbyReads(workers: number, perSecond: number): number {
   const others = workers - 1;
@@ -30,5 +32,8 @@ export function standbyReads(workers: number, perSecond: number): number {
   return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
-/** The standby reads for the markers of delayed messages, as a share of `standbyReads`. */
+/**
+ * Workers also poll the records that request a task for a delayed message (`ptk-untasked`). That
+ * costs this share of `standbyReads`.
+ */
 export const markerStandbyShare = 0.7;

@@ -16,8 +16,8 @@ import {
 } from './ways.ts';
 
 /**
- * A steady flow through one subscription. `duplicates`, `early`, `together` and `retries` are
- * shares of its messages.
+ * A steady flow through one subscription. Four fields are shares of its messages: `duplicates`,
+ * `retries`, `early` (arriving out of order) and `together` (arriving in bursts).
  */
 export type Load = Readonly<
   Record<
@@ -41,7 +41,7 @@ export type Load = Readonly<
 export type Usage = {
   /** The operations of an average message. */
   readonly counts: Counts;
-  /** The bytes that Pub/Sub bills per publish or delivery. The next field is the size of a task. */
+  /** The bytes that Pub/Sub bills for each publish or delivery. */
   readonly messageBytes: number;
   readonly taskBytes: number;
   /** The stored data in the steady state, when data expires as fast as it is added. */
@@ -58,7 +58,7 @@ export type Usage = {
 export const envelopeBytes = 200;
 /** The minimum size that Pub/Sub bills for a request. */
 const leastBilledBytes = 1_000;
-/** How long the release service keeps the dedup record of a message that has no ledger entry. */
+/** How long the deduplication record of a delayed message is kept in the mode `no-ledger`. */
 const releaseKeepMs = 32 * dayMs;
 /** The share of Redis memory in use at which Terraform's alert fires. */
 const cacheAlertShare = 0.8;
@@ -82,7 +82,8 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
     [load.early, instead('early')],
     [load.together, instead('together')],
     [load.retries, addedByRetry(table, prompt, load)],
-    // With several workers the cursor is read again, because another worker may have moved it.
+    // With several workers, a stream's position is read again, because another worker may have
+    // advanced it.
     [way.order && load.workers > 1 ? 1 - load.together : 0, { 'reads ptk-cursors': 1 }],
   );
 
@@ -94,8 +95,8 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   const delaying = delay
     ? forFleet(addedByDelay(table, { ...way, delay }, load, chunks), load)
     : {};
-  // Drop counts that are not positive, because handling and delaying may both subtract the same
-  // operation.
+  // The estimates for handling and for delaying may both subtract the same operation, so drop the
+  // counts that end up at or below zero.
   const counts = Object.fromEntries(
     Object.entries(weighted([1, handling], [1, delaying])).filter(([, count]) => count > 1e-9),
   );
@@ -122,8 +123,8 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
 }
 
 /**
- * The operations that a retry adds: a stored wait, and one more attempt, which first finds its key
- * in use.
+ * The operations that a retry adds: storing the retry until it is due, and one more attempt. That
+ * attempt first finds the message's deduplication record, as a redelivery does.
  */
 function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Counts {
   const perSecond = load.perSecond * load.retries;
@@ -138,8 +139,9 @@ function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Count
 }
 
 /**
- * Adjusts the counts of delays, which were measured with one worker and a queue, to the given load.
- * Without a queue, each task is a stored wait, in an index range that no subscription shares.
+ * Adjusts the operations per delayed message, which were measured with one worker and a Cloud Tasks
+ * queue, to the given load. Without a queue, each task is a database record, and is costed like a
+ * stored retry but in an index range of its own.
  */
 function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Counts {
   const standby = standbyReads(workers, perSecond);
@@ -155,8 +157,8 @@ function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Count
 }
 
 /**
- * The operations that a delay adds to a message. The delay function is a separate stage, and was
- * measured with a consumer that does not use the toolkit. `connect` was measured end to end.
+ * The operations that a delay adds to a message. The delay function runs before the consumer, and
+ * was measured with a consumer that does not use the toolkit. `connect` was measured end to end.
  */
 function addedByDelay(
   table: readonly CountedWay[],

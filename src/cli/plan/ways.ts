@@ -1,6 +1,9 @@
 import type { delays, orders, stores } from '../command-line/definitions.ts';
 
-/** A setup of the toolkit. `library`: layers composed by hand. `functions`: the deployables. */
+/**
+ * A setup of the toolkit whose cost can be estimated. `via` says how the toolkit runs: through
+ * `connect`, as wrappers that the user composes (`library`), or as its Cloud Run `functions`.
+ */
 export type Way = {
   readonly via: 'connect' | 'library' | 'functions';
   /** Where dedup keeps its records; absent for a subscriber that does not use the toolkit. */
@@ -8,7 +11,10 @@ export type Way = {
   readonly order?: (typeof orders)[number];
   readonly delay?: (typeof delays)[number];
   readonly commitEvery?: number;
-  /** For `library` and `functions`: early messages wait in the process, as they do in `connect`. */
+  /**
+   * Out-of-order messages wait in memory instead of in the database. Set only for `library` and
+   * `functions`, because `connect` always does so.
+   */
   readonly waits?: true;
 };
 

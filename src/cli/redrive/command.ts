@@ -47,8 +47,8 @@ export async function runRedrive(
     const topics = operatorOf(runtime).deadLetterTopics;
     const name = command.subscription ?? (await topics.defaultSubscription());
     const setup = await topics.checkReadable(name, invocation.flags.force);
-    // Stored dead letters are left out for a filtered subscription, because they do not record
-    // which subscriptions of their topic received them.
+    // If the subscription has a filter, leave out the dead letters in the database, because they do
+    // not record which subscriptions of their topic received them.
     const deadLetterTopic = setup?.isFiltered ? undefined : setup?.topic;
     if (setup?.isFiltered && (await topics.hasStore()))
       runtime.log.warn(
