@@ -13,13 +13,15 @@ const looks = new Map<string, Action>(
 
 const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
 
-/** Whether the caller may run the form's action. Actions in `looks` need only read access. */
+/**
+ * Whether the user may run the form's action. Actions that only show data need only read access.
+ */
 export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
 /**
  * Whether the database knows the subscription or stream that the form names. Only actions that
- * accept any name are checked; most actions change only a record that they have read.
+ * would accept an unknown name are checked. The others change only a record that they have read.
  */
 async function hasSubject({ operator }: View, form: URLSearchParams): Promise<boolean> {
   const field = (name: string) => form.get(name) ?? '';

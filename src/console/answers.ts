@@ -13,7 +13,10 @@ const cacheAfterActionMs = 500;
 
 type CacheEntry = { readonly untilMs: number; readonly answer: Promise<ReadResult> };
 
-/** A short-lived cache of reports, shared by all viewers of a console. */
+/**
+ * A short-lived cache of the database query results (reports) that pages show. All viewers share
+ * it.
+ */
 export type Answers<Of extends Record<keyof Of, Report> = PageReports> = {
   /** @param onAnswer called with each report; a report from the cache counts as zero reads */
   reader(onAnswer: (answer: ReadResult) => void): PageReader<Of>;
@@ -31,9 +34,9 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
   let afterActionUntilMs = Number.NEGATIVE_INFINITY;
 
   /**
-   * Returns a report from the cache, or else reads the report. A cached report costs nothing but
-   * keeps its `reads` field, so that a page divides its read budget in the same way for every
-   * viewer.
+   * Returns a query result from the cache, or else runs the query. A cached result costs no
+   * database reads but still reports its original `reads`, so that a page, which limits its total
+   * reads, shows the same amount of data to every viewer.
    */
   async function shared<A extends ReadResult>(
     asked: string,
@@ -48,7 +51,7 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
     if (!there && !areReadsFree) {
       const forMs = nowMs < afterActionUntilMs ? cacheAfterActionMs : cacheMs;
       known.set(asked, { untilMs: nowMs + forMs, answer });
-      // A failure is not cached, because the store may be available again for the next viewer.
+      // A failure is not cached, because the database may be available again for the next viewer.
       answer.catch(() => known.delete(asked));
     }
     const result = await answer;

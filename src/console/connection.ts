@@ -21,8 +21,8 @@ export type ConnectionParts = {
 };
 
 /**
- * Opens a runtime on the project or its emulators. Reads the same environment variables as the
- * deployables.
+ * Connects to the project or its emulators. Reads the same environment variables as the toolkit's
+ * Cloud Run functions.
  * @throws INVALID_SETTINGS
  */
 export async function openConnection({
@@ -49,7 +49,7 @@ export async function openConnection({
   };
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
-  // Close the runtime after a failure, because the next request opens a new runtime.
+  // Close the clients after a failure, because the next request opens new ones.
   return connectionOf(runtime, { environment, database, log, emulator }, isFallback).catch(
     async (error: unknown) => {
       await runtime.close().catch(() => {});
@@ -97,8 +97,8 @@ async function connectionOf(
 }
 
 /**
- * The operations on delayed messages. Operations that create a task or query a queue read the
- * registry again, because services may register while the console is open.
+ * The operations on delayed messages. Those that create a task or query a queue reread the queue
+ * settings from the database each time, because new services may start while the console is open.
  */
 async function delaysOf({
   delays: { commands, entries },

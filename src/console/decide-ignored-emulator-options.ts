@@ -3,7 +3,9 @@ import { didYouMean } from '../shared/core/nearest-name.ts';
 
 type Group = 'ports' | 'faults' | 'pubsub' | 'firestore' | 'tasks';
 
-/** The members of each nested option, with their allowed values if those are a fixed list. */
+/**
+ * For each nested emulator option, its known keys, with their allowed values if these are fixed.
+ */
 const groups: {
   readonly [Name in Group]: Readonly<
     Record<keyof NonNullable<EmulatorOptions[Name]>, readonly string[] | undefined>
@@ -16,7 +18,9 @@ const groups: {
   tasks: { tombstoneMs: undefined },
 };
 
-/** The options that apply to a service, but are read only at the top level. */
+/**
+ * Options that a user might nest under one emulated service, but that work only at the top level.
+ */
 const topLevel = ['time', 'faults', 'strict', 'production', 'appEngineUrl'];
 
 /** Warnings about nested options that the emulator does not read, or whose value it does not know. */

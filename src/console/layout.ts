@@ -70,8 +70,8 @@ const lacksIndex = html`<p class="notice">This page is incomplete: a database in
 const unusedFirestore = html`<p class="notice">This console reads Firestore, where no service has registered. If your service uses Postgres, run <code>npx pubsub-toolkit console</code> with the service’s <code>DATABASE_URL</code> and other variables.</p>`;
 
 /**
- * The closing script tag, in two parts. If a template contained the whole tag, the build's output
- * would call a package that is not installed.
+ * The closing script tag, split in two. If one template literal contained the whole tag, the build
+ * would compile it to a call of a helper package that is not installed.
  */
 const scriptEnd = html`<${'/script'}>`;
 

@@ -29,7 +29,8 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
   const section = sections.find((known) => known.path === path && isThere(known));
   if (outcome?.location !== undefined)
     return { status: 303, headers: { location: outcome.location } };
-  // Ignore failures here, so that a page that does not need the store works during an outage.
+  // Ignore a failure to read the menu's counts, so that a page that needs no database still works
+  // during an outage.
   const badges = view.read('badges').catch(() => undefined);
   const mayBeWrongDatabase = isUnusedDefault(view).catch(() => false);
   const reply = async (status: number, main: Html): Promise<Reply> => {

@@ -14,7 +14,10 @@ const labels: Readonly<Record<BulkVerb, string>> = {
   skip: 'Skip their failed messages',
 };
 
-/** A button that resumes or skips many streams. `script.js` treats the field `form` as a nonce. */
+/**
+ * A button that resumes or skips many streams. The random field `form` is a nonce, which
+ * `script.js` ignores when it compares a refreshed page with the current one.
+ */
 export const bulkButton = (
   view: View,
   verb: BulkVerb,
@@ -73,8 +76,8 @@ export function blockedCard(
 }
 
 /**
- * Groups all blocked streams by cause. This is an action because it reads every blocked cursor,
- * which exceeds the read budget of a page that refreshes.
+ * Groups all blocked streams by cause. Runs only on a click, because it reads the record of every
+ * blocked stream, which is too many reads for a page that refreshes itself.
  */
 export const countBlocked: Action = async (view) => {
   const { streams, nowMs } = await view.operator.streams.blocked();

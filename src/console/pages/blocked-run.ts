@@ -18,13 +18,14 @@ import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import { wholeNumberIn } from './letters-parts.ts';
 import { withoutInfo } from './stream-actions.ts';
 
-// Resuming or skipping many streams: the confirmation, the background job and its progress page.
+// This file resumes or skips many streams: the confirmation, the background job and its progress
+// page.
 
 type Run = {
   readonly verb: BulkVerb;
   readonly selection: BlockedSelection;
   outcome: BulkOutcome;
-  /** The first `mostShown` failures. */
+  /** The streams that the job failed to change, as rendered lines. At most `mostShown` are kept. */
   readonly failures: Html[];
 };
 

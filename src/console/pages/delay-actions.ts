@@ -19,8 +19,9 @@ const changedSince =
 const tooLate = 'Too late: the message has just been published or cancelled.';
 
 /**
- * Changes the delayed message that the page showed, but not a newer message with the same id.
- * `change` writes only if the generation is unchanged.
+ * Calls `change` on the delayed message that the page showed. Refuses if that message has since
+ * been replaced or rescheduled. `change` itself must write only if the message's generation (its
+ * version number) is still the same.
  */
 async function changeIfCurrent(
   view: View,

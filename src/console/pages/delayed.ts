@@ -104,7 +104,7 @@ async function lateness(view: View): Promise<Html | false> {
   );
 }
 
-/** Each bar's count stops here, so that the chart and the list fit into a page's read budget. */
+/** Counting stops at this number for each bar of the chart, to limit the page's database reads. */
 const maxCountPerBar = 2_000;
 
 /**
@@ -163,7 +163,8 @@ async function one(view: View, id: string): Promise<Html> {
   if (!found)
     return html`<h1>${named(id)}</h1><p class="notice">No delayed message has this id.</p>`;
   const { state, dueAtMs, target, key, recurrence, messageId, diagnosis, body } = found;
-  // Events after the publish are shown on the message page, under the message's key.
+  // For a message that was published or cancelled, show only the outcome. What happened after the
+  // publish is on the "Message" page.
   const status =
     isActive(found) || diagnosis.state === 'dead'
       ? html`<section class="why ${toneOf(diagnosis)}">${diagnosisOf(diagnosis, nowMs)}

@@ -48,7 +48,7 @@ ${view.showsPayloads && form({ action: 'emulator.document', label: 'Show fields'
 ${collections.length > 0 && html`<h2>Collections</h2>${list(view, collections)}`}`;
 }
 
-/** Shows a document's fields. They may contain message payloads, so they need a click. */
+/** Shows a document's fields. They may contain message payloads, so they appear only on a click. */
 const showFields: Action = async (view, posted) => {
   const path = posted.get('path') ?? '';
   if (!view.showsPayloads)

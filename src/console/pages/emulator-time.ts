@@ -44,7 +44,8 @@ export async function timeOf(view: View): Promise<Html | undefined> {
   const nowMs = emulator.time.nowMs();
   if (!isManual(emulator))
     return html`<p>Emulator time: ${instant(nowMs)}, from the system clock. Start with <code>--time manual</code> to advance it here.</p>`;
-  // Without a queue, the tasks are in the database and not in the emulator.
+  // Without a Cloud Tasks queue, delayed messages wait in the database, so read their due times
+  // there.
   const stored = view.runtime.config.delays.storesTasks ? (await view.read('delayed')).rows : [];
   const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap(
     (atMs) => atMs ?? [],

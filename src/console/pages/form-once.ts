@@ -5,8 +5,8 @@ import type { Action, ActionResult } from '../view/view.ts';
 const mostKept = 1_000;
 
 /**
- * Runs an action once for each nonce in the field `form`: a second click or a reload gets the first
- * outcome. A form without a nonce runs every time.
+ * Wraps an action so that it runs once for each nonce in the form field `form`. A second click or a
+ * reload gets the first outcome. A form without a nonce runs every time.
  */
 export function oncePerForm(act: Action): Action {
   const outcomes = new BoundedCache<string, Promise<ActionResult>>(mostKept);

@@ -42,8 +42,8 @@ import {
  */
 
 /**
- * A group of dead letters as a page showed it. `untilMs` is the store's time when the page was
- * read, and `untilOrderMs` is the sort position of the group's latest dead letter.
+ * A group of dead letters as a page showed it. `untilMs` is when the page was read, by the
+ * database's clock, and `untilOrderMs` is the sort position of the group's latest dead letter.
  */
 export type ShownGroup = {
   readonly group: GroupKey;
@@ -52,7 +52,8 @@ export type ShownGroup = {
   readonly untilOrderMs: number;
 };
 /**
- * `selected` is the number of dead letters that had the batch's cause when the batch first started.
+ * One "Retry all" or "Discard all" of a group of dead letters. `selected` is the number of dead
+ * letters that had the group's cause when the work first started.
  */
 type Batch = ShownGroup & { readonly id: string; readonly selected?: number | undefined };
 
@@ -61,7 +62,10 @@ const labels: Readonly<Record<DeadLetterAction, string>> = {
   discard: 'Discard all',
 };
 
-/** The form fields that identify a batch. `script.js` treats the field `form` as a nonce. */
+/**
+ * The form fields that identify a "Retry all" or "Discard all". The field `form` is a nonce, which
+ * `script.js` ignores when it compares a refreshed page with the current one.
+ */
 const fieldsOf = ({ id, group, cause, selected, untilMs, untilOrderMs }: Batch) => ({
   form: id,
   group: encodeGroup(group),
@@ -95,7 +99,10 @@ const batchButton = (view: View, verb: DeadLetterAction, batch: Batch, label = l
 export const groupButtons = (view: View, shown: ShownGroup, first?: Html): Html =>
   html`<div class="buttons">${first}${(['retry', 'discard'] as const).map((verb) => batchButton(view, verb, { ...shown, id: view.system.randomId() }))}</div>`;
 
-/** A job's progress is the number of dead letters that the job left unchanged, by reason. */
+/**
+ * The background jobs of "Retry all" and "Discard all". Each job counts the dead letters that it
+ * left unchanged, by reason.
+ */
 const jobs = createJobs<Map<string, number>>();
 const mostReasons = 5;
 

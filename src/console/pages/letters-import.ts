@@ -11,7 +11,7 @@ import { createJobs } from './letters-jobs.ts';
 import { path } from './letters-parts.ts';
 import { previewLabel } from './letters-preview.ts';
 
-/** Importing dead letters that exist only on a dead-letter topic into the database. */
+/** This file imports dead letters from a Pub/Sub dead-letter topic into the database. */
 
 const importButton = (view: View, subscription: string): Html | undefined =>
   confirmButton(view, { action: 'letters.import', label: 'Import', fields: { subscription } });
@@ -31,7 +31,10 @@ export const topicNotices = (view: View, checks: readonly TopicCheck[]): readonl
     return html`<section class="notice offer"><span>${text}</span>${fix}</section>`;
   });
 
-/** The "On a topic" section. It accepts any subscription, even if the console has not found it. */
+/**
+ * Renders the form that imports or previews the dead letters on a Pub/Sub topic. The user may type
+ * any subscription, even one that the console has not discovered.
+ */
 export function topicSection(
   view: View,
   checks: readonly TopicCheck[],

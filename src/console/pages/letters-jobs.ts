@@ -5,7 +5,7 @@ import type { View } from '../view/view.ts';
 
 /**
  * Background work that continues after its request has been answered. All essential state is in the
- * store, so a job can be started again if its process dies.
+ * database, so a job can be started again if its process dies.
  */
 export type Job<Progress> = { isRunning: boolean; progress: Progress; error?: string };
 

@@ -86,7 +86,10 @@ ${rowsOf(view, query, list, true)}
 </div>`;
 }
 
-/** The button posts to the dead letter's own page, so the body appears beside its key and error. */
+/**
+ * The "Show body" button. It opens the dead letter's own page, so that the body appears beside the
+ * key and the error.
+ */
 const bodyButton = (id: string): Html =>
   html`<form method="post" action="${link(path, { id })}">${hiddenFields({ action: 'message.body', body: letterBodyName(id) })}<button class="quiet">Show body</button></form>`;
 
@@ -126,8 +129,8 @@ function rowsOf(
   const orders = ordersBySubscription(
     rows.map(({ state, outOfOrder }) => (state === 'dead' ? outOfOrder : undefined)),
   );
-  // A replay from this page's first dead letter may miss those on other pages, so a partial list
-  // gets only the general warning.
+  // The warning about message order suggests a replay from the first listed dead letter. That could
+  // miss dead letters on other pages, so a list with several pages gets no replay command.
   const isWhole = next === undefined && !query.has('after');
   return html`${orderWarning(...(isWhole ? orders : orders.map(() => ({}))))}${table(
     head,

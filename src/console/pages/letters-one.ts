@@ -58,8 +58,8 @@ function idIn(fields: URLSearchParams): string {
 const labels: Readonly<Record<DeadLetterAction, string>> = { retry: 'Retry', discard: 'Discard' };
 
 /**
- * The buttons of a dead letter, or a badge while a run holds its lease. A retry that no service has
- * started can still be discarded.
+ * The Retry and Discard buttons of a dead letter, or a badge while a worker is retrying it. If a
+ * retry was requested but no worker has started it, the dead letter can still be discarded.
  */
 export function letterButtons(
   view: View,

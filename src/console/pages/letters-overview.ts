@@ -35,8 +35,8 @@ export async function overviewPage(view: View, query: URLSearchParams): Promise<
   const { registry } = await view.read('registered');
   const [found, checks] = await Promise.all([
     view.read('deadLetterGroups', subscription, after === null ? undefined : decodeGroup(after)),
-    // Skip the topic checks during an import. A check holds the dead letters that it pulls, so the
-    // import would receive them too late.
+    // During an import, do not check the dead-letter topics for messages. A check pulls dead
+    // letters and holds them briefly, so the import would receive them too late.
     importing?.isRunning ? [] : readTopicChecks(view, registry),
   ]);
   const { total, retrying, groups, next, isMore } = found;
@@ -64,8 +64,8 @@ ${topicSection(view, checks, subscription)}`;
 }
 
 /**
- * Splits a group of dead letters by cause. This is an action because a large group exceeds the read
- * budget of a page that refreshes.
+ * Splits a group of dead letters by cause. Runs only on a click, because a large group needs too
+ * many database reads for a page that refreshes itself.
  */
 export const showCauses: Action = async (view, fields) => {
   const group = decodeGroup(fields.get('group') ?? '');
@@ -92,10 +92,16 @@ function unsplit({ id, count, failure, detail }: DeadLetterGroup): Html {
   return html`<div class="buttons"><b>${why}</b>${splitButton(id)}</div>${(failure || detail !== '') && html`<small>The latest one:</small>`}`;
 }
 
-/** The most causes shown for one `GroupKey`, so that its causes do not crowd out other groups. */
+/**
+ * Dead letters are grouped by subscription, consumer, reason and error type, and then split by
+ * cause. At most this many causes of one group are shown, so that they do not crowd out others.
+ */
 const mostCausesOfKey = 10;
 
-/** Cards for the largest causes of each `GroupKey`, then a line for each key with more causes. */
+/**
+ * Renders a card for each of the most frequent causes in each group of dead letters, then a summary
+ * line for each group that has more causes.
+ */
 export function letterCards(view: View, found: DeadLetterGroups): Html {
   const keys = [...Map.groupBy(found.groups, ({ id }) => id).values()];
   const shown = new Set(keys.flatMap((causes) => causes.slice(0, mostCausesOfKey)));
@@ -133,7 +139,7 @@ function card(
     latestOrderMs: untilOrderMs,
     isImported,
   } = group;
-  // If this is the key's only cause, link to the whole key, whose list needs no search by cause.
+  // If the group has only this cause, link to the whole group, whose list needs no search by cause.
   const isOnlyCause = !groups.some((other) => other.id === id && other !== group);
   const list = isOnlyCause ? { group: id } : { group: id, cause, after: group.firstPage };
   return html`

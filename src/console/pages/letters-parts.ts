@@ -45,8 +45,8 @@ export const reasonBadge = (reason: Reason): Html =>
   html`<span class="state dead" title="${reasonSentence(reason)}">${reason}</span>`;
 
 /**
- * Renders a dead letter's last error, or else its detail text. A machine-readable detail is
- * omitted.
+ * Renders a dead letter's last error or, without one, its `detail`, unless that is meant for
+ * programs.
  */
 export const causeOf = ({
   reason,
@@ -116,8 +116,9 @@ export function wholeNumberIn(fields: URLSearchParams, name: string): number {
 }
 
 /**
- * Runs `work` with an operator that may change dedup records. Redis must pass its checks before any
- * write, and the console's own runtime skips those checks because it only reads from Redis.
+ * Runs `work` with operations that may change deduplication records. If these records are in Redis,
+ * opens a second connection that runs Redis's self-test, which must pass before any write. The
+ * console's own connection skips that test, because it only reads from Redis.
  */
 export async function withCheckedOperator<T>(
   { runtime, operator, environment, settings, database, log }: View,

@@ -30,7 +30,8 @@ export const previewLabel = `Fetch up to ${lettersAtOnce}`;
  */
 const mostPulls = 100;
 /**
- * How long to wait for a silent subscription. A dead letter that was just nacked may take longer.
+ * How long to wait for dead letters when the subscription delivers none. `waitAgainMs` applies when
+ * fetching dead letters that a preview has just nacked, which may take longer to return.
  */
 const [waitMs, waitAgainMs] = [2_000, 10_000];
 
@@ -145,7 +146,7 @@ export const redriveLetters =
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
-    // A dry run skips the Redis checks, because they write a probe record.
+    // A dry run skips Redis's self-test, because that test writes a record.
     const open: typeof withCheckedOperator = dryRun
       ? ({ operator }, work) => work(operator)
       : withCheckedOperator;

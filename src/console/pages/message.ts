@@ -19,8 +19,8 @@ import { errorButton, messageActions, messageLooks } from './message-actions.ts'
 import { deadLetterLink, remedies } from './remedies.ts';
 
 /**
- * This page's share of the 300-read budget, including the registry. The rest is reserved for the
- * menu's badges and the most expensive diagnosis of a stream.
+ * A page may make 300 database reads. This many are for the message and the list of registered
+ * services. The rest is reserved for the counts in the menu and for diagnosing one stream.
  */
 const pageReads = 240;
 const streamReads = 70;
@@ -38,7 +38,8 @@ const page: Page = async (view, query) => {
   const reads = pageReads - (await view.read('registered')).registry.reads;
   const answer = await view.read('message', key, stream || undefined, { consumer, reads });
   const { lives, nowMs } = answer;
-  // The read budget allows reading one stream. Other streams have their buttons on their own pages.
+  // The message may wait in several streams, but the page can afford the database reads for only
+  // one. The other streams have their buttons on their own pages.
   const waiting =
     lives.filter(waitsInStream).find(({ diagnosis }) => diagnosis.level === 'problem') ??
     lives.find(waitsInStream);
@@ -79,7 +80,9 @@ const notFound = html`
 
 const orderedStreamOf = ({ orderedAs, place }: MessageHistory) => orderedAs ?? place?.stream;
 
-/** Whether a message is the next in its stream, or is parked behind the next message. */
+/**
+ * Whether a message is the next in its stream, or is stored until the earlier messages are handled.
+ */
 const waitsInStream = ({ consumer, place, diagnosis }: MessageHistory): boolean =>
   consumer !== undefined &&
   place !== undefined &&

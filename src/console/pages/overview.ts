@@ -44,7 +44,7 @@ type Finding = {
 };
 type NotChecked = ProblemsReport['notChecked'];
 
-/** The page's budget of 300 reads, less a reserve, because some reads are only estimated. */
+/** A page may make 300 database reads. This limit leaves a reserve, as some reads are estimated. */
 const pageReads = 285;
 
 const page: Page = async (view, query) => {

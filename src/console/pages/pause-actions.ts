@@ -5,7 +5,8 @@ import { button } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
 /**
- * Pausing and resuming a subscription. Neither needs a confirmation, because each undoes the other.
+ * This file pauses and resumes a subscription. Neither needs a confirmation, because each undoes
+ * the other.
  */
 
 export const pauseButton = (view: View, subscription: string): Html | undefined =>

@@ -2,8 +2,8 @@ import { plural } from '../view/parts.ts';
 import type { Action } from '../view/view.ts';
 
 /**
- * One relay pass of at most 30 seconds. Concurrent relays share the work, so a second click is
- * harmless.
+ * Publishes the waiting outbox entries, for at most 30 seconds. Concurrent runs share the work, so
+ * a second click is harmless.
  */
 const relayOnce: Action = async ({ runtime, environment }) => {
   const pass = await (await runtime.relayOnce(environment))();

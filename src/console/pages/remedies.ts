@@ -7,14 +7,17 @@ import type { View } from '../view/view.ts';
 import { resumeButton } from './pause-actions.ts';
 
 /**
- * The subject of a diagnosis. `stream` is set for a stream's diagnosis, and holds the stream as it
- * was read.
+ * The message or stream that a diagnosis is about, and that its buttons act on. For a stream,
+ * `stream` holds the state that the page has read.
  */
 export type Target = {
   readonly consumer?: string | undefined;
   readonly key?: string | undefined;
   readonly stream?: StreamReport | undefined;
-  /** Replaces `stream` if only the stream's cursor was read. The cursor is enough for a retry. */
+  /**
+   * Given instead of `stream` if only the consumer's position in the stream was read. The position
+   * is enough for the retry button.
+   */
   readonly cursor?: ShownCursor | undefined;
 };
 
@@ -98,7 +101,10 @@ const offers: Readonly<Record<SafeAction, Offer>> = {
     reason(kind, html`No button can run this message again while its process is alive.`),
 };
 
-/** Explains why an action has no button. Omitted in a table row (`quiet`), which has no room. */
+/**
+ * Renders the hint that explains why an action has no button. Renders nothing for the `quiet`
+ * style, which is used in table rows that have no room for a hint.
+ */
 const reason = (kind: string, text: Html): Html | undefined =>
   kind === 'quiet' ? undefined : html`<span class="hint">${text}</span>`;
 
@@ -131,7 +137,10 @@ function skip(view: View, stream: StreamReport, sequence: number, kind: string):
   return askedButton(view, { ...deed, id: `skip-${sequence}`, before, after }, kind);
 }
 
-/** The form fields that `stream-actions.ts` compares with the stored cursor before it acts. */
+/**
+ * The hidden form fields that record the stream's position as the page shows it. The action
+ * compares them with the stored position, to detect an outdated page.
+ */
 export const shownFields = (
   { consumer, stream, position }: ShownCursor,
   number?: number,

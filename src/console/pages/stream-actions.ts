@@ -13,7 +13,9 @@ export type Shown = {
   readonly stream: string;
   readonly epoch: number;
   readonly round: number;
-  /** The version of the consumer's cursor; empty if there was no cursor. */
+  /**
+   * The version of the record with the consumer's position in the stream; empty if there was none.
+   */
   readonly version: string;
   /** The sequence number that the button names. */
   readonly number: number;
@@ -48,7 +50,10 @@ const isPast = ({ cursor: { epoch, last } }: StreamState, shown: Shown): boolean
   epoch > shown.epoch || (epoch === shown.epoch && last >= shown.number);
 const unlessMoved = ({ isSameVersion }: StreamState): ActionValidity =>
   isSameVersion ? 'as shown' : 'moved';
-/** Whether the stream is diverted, starting at the sequence number that the form names. */
+/**
+ * Whether the stream sends its messages to a side topic instead of the handler, starting at the
+ * sequence number that the form names.
+ */
 const isDivertedAt = ({ cursor: { blocked } }: StreamState, { number }: Shown) =>
   blocked?.lane !== undefined && blocked.seq === number;
 
@@ -60,8 +65,8 @@ const plans: Readonly<Record<string, Plan>> = {
     told: ({ number }) => `Sequence number ${number} will be retried.`,
   },
   'fifo.takeOver': {
-    // A live process also holds the dedup key and the message. Taking over its stream would run
-    // nothing, and would only hide the hung handler.
+    // Refuse while the handler's process is alive. That process also holds the message and its
+    // deduplication key, so a takeover would run nothing, and would only hide the hung handler.
     standing: (now, shown) => (isPast(now, shown) ? 'over' : now.isRunning ? 'held' : 'as shown'),
     run: (commands, { stream }) => commands.resume(stream),
     told: ({ number }) =>
@@ -115,8 +120,8 @@ function shownIn(form: URLSearchParams): Shown {
 }
 
 /**
- * Another click may hold the stream briefly. `change` polls until that click ends, and reports its
- * result.
+ * The pause between attempts to change a stream that another operator action has locked, as after a
+ * double click. Once the lock is free, the request reports that the work is done, or does it.
  */
 const pauseMs = 100;
 const mostTries = 30;
@@ -168,7 +173,10 @@ export const withoutInfo = (log: Log): Log => ({
   error: (fields, text) => log.error(fields, text),
 });
 
-/** @returns `isSent`: whether the stream's next message was redelivered to its consumer */
+/**
+ * Runs an operator's command on a stream.
+ * @returns the outcome, and `isSent`: whether the stream's next message was redelivered
+ */
 async function run(
   { operator: { streams }, log }: View,
   shown: Shown,
@@ -197,7 +205,8 @@ function streamStateOf(
 ): StreamState {
   const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
   const isHeld = streamLeaseRemainingMs(current) > 0;
-  // A sweep also holds a stream with `by` at 0, but only a command leaves `started` at 0.
+  // An operator's command locks a stream without a delivery (`by` is 0) and without starting a
+  // handler (`started` is 0). The background sweep also has `by` at 0, but sets `started`.
   const isHeldByCommand = isHeld && cursor.by === 0 && cursor.started === 0;
   return {
     cursor,
@@ -207,7 +216,7 @@ function streamStateOf(
   };
 }
 
-/** The fields of a cursor that are logged with an action. */
+/** The fields of a consumer's position in a stream that are logged with an action. */
 const placeOf = ({ epoch, last, blocked }: Pick<Cursor, 'epoch' | 'last' | 'blocked'>) => ({
   epoch,
   last,

@@ -127,8 +127,9 @@ ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked<
 }
 
 /**
- * The state to show for a sequence number. The stream's next message gets the state of the
- * diagnosis. For a later message, all that is known may be that it has not arrived.
+ * The state to show for a sequence number. For the message that the stream is waiting for, this is
+ * usually the state in the stream's diagnosis. Other messages keep their own state, which may only
+ * say that they have not arrived.
  */
 function stateOf(
   { seq, state }: SequenceState,

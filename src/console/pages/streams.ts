@@ -21,17 +21,22 @@ import type { Page, Section, View } from '../view/view.ts';
 import { countBlocked, groupCards } from './blocked-groups.ts';
 import { bulkActions, runPage } from './blocked-run.ts';
 
-/** The read budget that each of the page's lists leaves for grouping blocked streams. */
+/**
+ * The most database reads to spend on grouping blocked streams, on the tabs "All" and "Blocked".
+ */
 const groupReads = { all: 18, blocked: 148 };
-/** Each consumer shown in the rows costs 50 reads, and finding a consumer costs up to three. */
+/**
+ * The table shows at most `mostShown` consumers, and each costs `readsOfConsumer` database reads.
+ * Discovering a consumer's name costs up to three more reads.
+ */
 const [mostShown, readsOfConsumer, manyConsumers] = [3, 50, 8];
 
 const page: Page = async (view, query) => {
   const run = query.get('run');
   if (run !== null) return runPage(view, run);
   const [waiting, isBlocked] = [query.get('waiting'), query.get('list') === 'blocked'];
-  // The blocked list omits the consumers: finding them and diagnosing the blocked streams would
-  // together exceed the page's read budget.
+  // The "Blocked" tab does not list the consumers: finding them and diagnosing the blocked streams
+  // would together exceed the page's limit of database reads.
   const consumers = isBlocked ? [] : (await view.read('consumers')).consumers;
   const filters = tabs('Filter', [
     { label: 'All', href: 'streams', isCurrent: waiting === null && !isBlocked },

@@ -58,7 +58,10 @@ const columnsOf = ({ pulls }: Standing) => [
 
 const notReported = html`<span class="count zero" title="Versions up to 0.3.0 do not report this">?</span>`;
 
-/** Only the first blocked streams are diagnosed, so `blocked` may name further consumers. */
+/**
+ * The problems to show in the table of subscriptions. `groups` covers only the first few blocked
+ * streams, so `blocked` may name further consumers.
+ */
 type Found = {
   readonly groups: readonly ProblemGroup[];
   readonly blocked: readonly BlockedStream[];
@@ -131,7 +134,8 @@ function rowOf(
       stateBadge(replay.state === 'running' ? 'pending' : 'skipped', {
         label: replayLabels[replay.state],
       }),
-    // Only a few problems are diagnosed, so fall back to the count, which covers all retries.
+    // Only a few messages are diagnosed. Without a diagnosed problem, show "retrying" if the
+    // subscription's count of retries is above zero.
     problem || (Boolean(row.retrying?.count) && stateBadge('retrying')),
   ];
   const canPause = registered !== undefined && !isRetired;

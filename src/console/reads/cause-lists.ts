@@ -8,8 +8,8 @@ import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspe
 import type { PageReader } from './page-reports.ts';
 
 /**
- * The lists that the overview groups by cause. A list is absent if it is too short to need groups,
- * or if the page's read budget is used up.
+ * The blocked streams, dead letters and retries that the overview groups by cause. A list is absent
+ * if it is too short to need groups, or if the page has reached its limit of database reads.
  */
 export type CauseLists = {
   readonly blocked: Awaited<ReturnType<Reports['blockedGroups']>> | undefined;
@@ -19,27 +19,36 @@ export type CauseLists = {
 
 /** The most blocked streams, and the most dead letters, that one refresh reads for grouping. */
 const scanReads = 40;
-/** The extra reads for counting a list: `short` for a short list, the others for long lists. */
+/**
+ * The database reads reserved for counting a list's entries: `short` for a short list of either
+ * kind, `blocked` and `letters` for a long list of blocked streams or of dead letters.
+ */
 const countReads = { short: 5, blocked: 15, letters: 50 };
 
 /**
- * The shortest list that is grouped. A single blocked stream is shown by its diagnosis, but a
- * single dead letter is shown only as a group.
+ * The fewest blocked streams, and the fewest dead letters, for which the overview reads groups. One
+ * blocked stream already appears with its diagnosis, but a dead letter appears only in a group.
  */
 const fewestListed = { blocked: 2, letters: 1 };
 
-/** The retry count without messages queued behind their ordering key, which the list omits. */
+/**
+ * How many entries the list of retries has. It omits messages that only wait behind an earlier
+ * message with the same ordering key.
+ */
 const listableRetries = ({ retrying, queued }: Badges): number =>
   (retrying?.count ?? 0) - (queued?.count ?? 0);
 
 /**
- * The read budget for diagnoses. With many retries the budget is lowered in favour of the list of
- * retries, which covers more messages per read.
+ * How many database reads the overview spends on diagnosing single messages. With many retries it
+ * spends fewer, and leaves more for the list of retries, which covers more messages per read.
  */
 export const depthFor = (badges: Badges): typeof quick =>
   listableRetries(badges) > scanReads ? { ...quick, reads: 100 } : quick;
 
-/** Rounds a read limit down, so that the viewers of a page share the same cached reports. */
+/**
+ * Rounds a limit of database reads down. The limit is part of the cache key, so viewers with nearly
+ * the same limit then share cached results.
+ */
 const rounded = (reads: number): number => reads - (reads % 5);
 
 /**

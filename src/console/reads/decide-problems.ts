@@ -9,13 +9,16 @@ import {
   stateOfCause,
 } from '../../shared/core/diagnosis.ts';
 
-/** `total` is `undefined` if the list of problems is truncated and no index can count them. */
+/**
+ * A group of problems with its size. `total` is `undefined` if only some of the problems were read
+ * and no index can count them all.
+ */
 export type CountedGroup = ProblemGroup & {
   readonly title: string;
   readonly total: Count | undefined;
 };
 
-/** Problem categories that have a count query. Each may cover several causes. */
+/** The categories of problems whose total the database can count. Each may cover several causes. */
 const kinds: readonly {
   readonly title: string;
   readonly badge: 'blocked' | 'hung' | 'retrying' | 'unpublished' | 'overdue';
@@ -41,8 +44,8 @@ const kinds: readonly {
 ];
 
 /**
- * Adds a total to each group of problems. If a list is truncated, the groups of its category are
- * merged and get the category's count.
+ * Adds a total to each group of problems. If only some problems of a category were read, the
+ * category's groups are merged into one, which gets the total that the database has counted.
  */
 export function countedGroups(
   groups: readonly ProblemGroup[],
@@ -62,13 +65,19 @@ export function countedGroups(
   });
 }
 
-/** A panel of the overview: its groups, and the problems that are in no group. */
+/**
+ * One panel on the overview page: messages and streams grouped by a shared cause, and the problems
+ * that belong to no group.
+ */
 export type Panel = CountedGroup & {
   readonly groups: readonly CauseGroup[];
   readonly others: readonly Problem[];
 };
 
-/** Puts each group into the panel of its cause, even if none of its members was diagnosed. */
+/**
+ * Builds the overview's panels. Each group of messages or streams goes into the panel of its cause,
+ * even if no member of the group was diagnosed individually.
+ */
 export function panelsOf(
   diagnosed: readonly ProblemGroup[],
   { groups, others }: Pick<Panel, 'groups' | 'others'>,

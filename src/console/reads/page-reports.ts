@@ -8,18 +8,22 @@ import { textOf } from '../../shared/core/errors.ts';
 import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 
 /**
- * The reports that a page can read: the operator's reports, based on a recent copy of the registry.
+ * The database queries that a page can run. They use a recent copy of the registry, the list of
+ * services and subscriptions that have recorded themselves in the database.
  */
 export interface PageReports extends Reports {
-  /** The copy of the registry, at no further cost. If `whyUnread` is set, the registry is empty. */
+  /**
+   * The registered services and subscriptions, without further database reads. If they could not be
+   * read, the list is empty and `whyUnread` gives the reason.
+   */
   registered(): Promise<
     ReadResult & { readonly registry: Registry; readonly whyUnread: string | undefined }
   >;
   /** One page of the table of subscriptions. */
   subscriptions(after?: string): Promise<Overview>;
   /**
-   * Calls `deadLetterBatch`. `isOver` only changes the cache key, so that the final counts are not
-   * served from the cache.
+   * The progress of a "Retry all" or "Discard all". `isOver` only changes the cache key, so that
+   * the final counts are not served from the cache.
    */
   batchProgress(
     isOver: boolean,
@@ -27,7 +31,7 @@ export interface PageReports extends Reports {
   ): Promise<BatchCounts>;
 }
 
-/** Reads a report by its name. */
+/** Runs one of the queries of `PageReports`, by its name. */
 export type PageReader<Of extends Record<keyof Of, Report> = PageReports> = <Name extends keyof Of>(
   name: Name,
   ...given: Parameters<Of[Name]>
@@ -35,17 +39,17 @@ export type PageReader<Of extends Record<keyof Of, Report> = PageReports> = <Nam
 
 export type Report = (...given: never[]) => Promise<ReadResult>;
 
-/** The most registrations to read. Every page pays for these reads. */
+/** The most records of registered services to read. Every page pays for these reads. */
 const mostRegistrations = 50;
 /**
- * The subscription table's share of a page's 300 reads, including the registry. The problems and
- * the badges use the rest.
+ * Of the 300 database reads that a page may make, this many are for the table of subscriptions and
+ * the registered services. The problems and the counts in the menu use the rest.
  */
 const tableReads = 120;
 
 /**
- * Opens the reports on a fresh copy of the registry, because services may register while the
- * console is open. The pages also work for an account that may not read the registry.
+ * Rereads the list of registered services, because new services may start while the console is
+ * open, and returns the queries for pages. They also work if the account may not read that list.
  */
 export async function openPageReports({
   runtime,

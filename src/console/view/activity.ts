@@ -11,7 +11,8 @@ const [barWidth, tallest, leastVisible] = [10, 24, 2];
 export function activityChart({ buckets }: Activity, nowMs: number): Html {
   const first = Math.floor(nowMs / barMs) - bars + 1;
   const counts = Array.from({ length: bars }, (_, index) =>
-    // Future buckets go into the last bar, because a worker's clock may be ahead of the store's.
+    // Counts with a future time go into the last bar, because a worker's clock may be ahead of the
+    // database's.
     sumOf(
       buckets.filter(
         ({ startMs }) => Math.min(Math.floor(startMs / barMs) - first, bars - 1) === index,

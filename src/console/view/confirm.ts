@@ -3,9 +3,9 @@ import { button, type Deed, facts, form } from './parts.ts';
 import type { ActionResult, View } from './view.ts';
 
 /**
- * A button for an irreversible action. The action validates the form as usual and then, if
- * `isAsking`, returns a `question` instead of acting. The question is a separate page that does not
- * refresh. A form without the field `ask` acts at once.
+ * A button for an irreversible action. It adds the form field `ask`, which makes the action
+ * validate the form and return a confirmation page instead of acting. That page does not refresh,
+ * and posts the form again without `ask`.
  */
 export const confirmButton = (
   view: Pick<View, 'may'>,

@@ -12,7 +12,10 @@ export const failureLine = (failure: Failure): Html =>
 
 export const hiddenTextHint = html`<span class="hint">${hiddenTextAdvice}</span>`;
 
-/** Advice on what to check after a sink's failure, and on how to get an error's text. */
+/**
+ * Advice below an error: what to check if a function failed to deliver a message to its
+ * destination, and how to see the error's text.
+ */
 export const errorAdvice = (failure: Failure | null | undefined): Html[] => [
   ...sinkAdviceOf(failure).map((text) => html`<div>${text}</div>`),
   ...(lacksText(failure) ? [hiddenTextHint] : []),
@@ -24,8 +27,8 @@ export type ErrorDetails = {
 };
 
 /**
- * Renders an error's message and stack. Both count as payload: call this only from an action in
- * `looks`, only if `view.showsPayloads`, and only after `view.redactError`.
+ * Renders an error's message and stack. Both may hold user data, so call this only from a read-only
+ * action (`Section.looks`), only if `view.showsPayloads`, and after `view.redactError`.
  */
 export const failureDetails = ({ message, stack }: ErrorDetails): Html =>
   html`${message && html`<b>Error message</b><pre>${message}</pre>`}${stack && html`<b>Stack trace</b><pre>${stack}</pre>`}`;

@@ -88,8 +88,8 @@ export function form({ action, label, fields }: Deed, kind: string, input?: Html
 
 export type AskedDeed = Deed & {
   /**
-   * An element id that is unique on its page and names the action's subject. An open confirmation
-   * survives a refresh, and must not become the confirmation of another subject.
+   * An element id that is unique on its page and names the item that the action changes. An open
+   * confirmation survives a refresh by this id, and must not end up on another item.
    */
   readonly id: string;
   readonly before: Shown;
@@ -131,14 +131,14 @@ export const lookButton = (
 export const facts = (rows: readonly (readonly [string, Shown])[]): Html =>
   html`<dl>${rows.map(([name, value]) => value !== undefined && value !== '' && html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
 
-/** A column of numbers is right-aligned. `hint` explains the heading. */
+/** A table column. A column of numbers is right-aligned, and `hint` explains the heading. */
 export type Column =
   | string
   | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
 
 /**
- * `id` is unique on its page: a refresh keeps the row, and the focus in it, when other rows come
- * and go.
+ * A table row. With an `id` that is unique on its page, the row and the focus in it survive a
+ * refresh that adds or removes other rows.
  */
 export type Row =
   | readonly Shown[]

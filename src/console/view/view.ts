@@ -37,8 +37,8 @@ export type Connection = {
   readonly pubsub: PubSub;
   readonly publisher: Publisher;
   /**
-   * Operations on delayed messages. `queueMismatch` checks in advance that a reschedule knows its
-   * queue and release service.
+   * Operations on delayed messages. `queueMismatch` checks, before a reschedule, that the console
+   * knows which queue to use and which service the new task must call.
    */
   readonly delays: CheckedDelays & Pick<DelayCommands, 'stoppedQueueOf'>;
   readonly system: System;
@@ -51,23 +51,29 @@ export type Connection = {
   readonly emulator: Emulator | undefined;
 };
 
-/** The connection, with the readers and permissions of one request. */
+/**
+ * What a page or action gets for one request: the connection, its queries and the user's rights.
+ */
 export type View = Connection & {
   /** The console's mount path, with a trailing slash. */
   readonly mount: string;
   /**
-   * Reads a report by name: `await view.read('stream', consumer, stream)`. The report's reads are
-   * added to the page's cost.
+   * Runs a database query by name: `await view.read('stream', consumer, stream)`. The query's reads
+   * are added to the page's cost.
    */
   readonly read: PageReader;
   /** Whether a page may offer to show payloads. */
   readonly showsPayloads: boolean;
   /**
-   * Reads a stored message or result. Only the actions in `Section.looks` call this method.
+   * Reads the body of a stored message or a handler's result. Only the read-only actions
+   * (`Section.looks`) call this method.
    * @throws Error if the console is set to hide payloads
    */
   readBody(body: string): Promise<Body | undefined>;
-  /** Applies the option `redact` to an error's message and stack, which are passed as a result. */
+  /**
+   * Applies the user's `redact` function to an error's message and stack. That function receives
+   * them in the same form as a handler's result.
+   */
   redactError(failure: ErrorDetails): ErrorDetails;
   /** Whether the viewer may run an action. Pages omit the buttons of forbidden actions. */
   may(action: string): boolean;
@@ -93,7 +99,7 @@ export type ActionResult = {
    */
   readonly kind: 'done' | 'nothing' | 'refused' | 'question';
   readonly text: string | Html;
-  /** `text` has a heading, and is shown in place of the page. */
+  /** Set if `text` is a whole page with its own heading, which replaces the requested page. */
   readonly isPage?: true;
   /** Redirects the browser to this page, so that a reload does not post the form again. */
   readonly location?: string;
