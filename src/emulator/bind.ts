@@ -6,9 +6,9 @@ const rememberedPorts = 1_000;
 const maxTries = 20;
 
 /**
- * Starts a server, and returns its port. Port 0 avoids the ports of earlier emulators. A gRPC client
- * that was left open still reconnects to such a port, and new clients of the process would share
- * its back-off of up to two minutes.
+ * Starts a server, and returns its port. With port 0, chooses a free port that no earlier emulator
+ * in this process has used. A gRPC client that was left open keeps reconnecting to the old port,
+ * and new clients for that port would share its back-off of up to two minutes.
  * @throws Error that names a port in use, or a host that is not this machine
  */
 export async function bind(server: Server, port: number, host: string): Promise<number> {

@@ -6,7 +6,9 @@ export type CalledWith = {
   readonly headers: IncomingHttpHeaders;
 };
 
-/** What to do about a host name that is not allowed, which depends on the command that runs. */
+/**
+ * Builds the advice for a rejected host name. The advice depends on which CLI command is running.
+ */
 export type HostAdvice = (name: string) => string;
 
 const allowHost: HostAdvice = (name) => `to allow it, start the emulator with --allow-host ${name}`;
@@ -71,7 +73,7 @@ export function checkAddress(given: string): string {
   return host;
 }
 
-/** URLs and resolvers read such a name as an IPv4 address: `0` would mean every network. */
+/** Matches names that URLs and resolvers read as an IPv4 address, such as `0` for `0.0.0.0`. */
 const numericHost = /^(\d+|0x[\da-f]*)(\.(\d+|0x[\da-f]*))*\.?$/;
 
 const originHost = (origin: string): string | undefined =>

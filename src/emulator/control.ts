@@ -10,7 +10,9 @@ type Answer = {
   readonly body: unknown;
   readonly after?: () => Promise<unknown>;
 };
-/** `accounts` throws unless the emulator is strict. */
+/**
+ * What the HTTP control API acts on. `accounts` throws unless the emulator enforces IAM (`strict`).
+ */
 type Controlled = { readonly emulator: Emulator; readonly accounts: () => Accounts };
 type Asked = Controlled & { readonly body: () => Promise<unknown> };
 
@@ -64,7 +66,8 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     if (!(database === undefined || typeof database === 'string'))
       return refused('database must be a string');
     if (typeof standby !== 'boolean') return refused('standby must be true or false');
-    // A renewal must not register the process again: the latest registration gets the tasks.
+    // If a known process only renews its registration, change nothing. Tasks go to the process that
+    // registered last, so registering again would take them away from a newer process.
     if (renew === true && tasks.servesAppEngine(url)) return ok({ url });
     tasks.serveAppEngine(url, {
       standby,

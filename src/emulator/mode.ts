@@ -25,6 +25,6 @@ export function modeOf({ production = false, strict = production, pubsub }: Mode
   return { strict, production };
 }
 
-/** Tells the toolkit in a client process to take its production paths. */
+/** The variable that makes the toolkit treat a production-mode emulator like Google Cloud. */
 export const modeVariables = (production: boolean): Readonly<Record<string, string>> =>
   production ? { PTK_EMULATOR_MODE: 'production' } : {};

@@ -88,7 +88,8 @@ export async function startEmulator<T extends Time = Time>(
   hostAdvice?: HostAdvice,
 ): Promise<Emulator<T>> {
   const host = checkAddress(options.host ?? '127.0.0.1');
-  // Requests are compared without the final dot of a fully qualified name, except in the console.
+  // Allow the host with and without the final dot of a fully qualified name. The emulator strips
+  // that dot from a request's host before comparing, but the console does not.
   const ownNames = new Set([host, host.replace(/\.$/, '')]);
   const allowedHosts = [...ownNames, ...(options.allowedHosts?.map(checkHost) ?? [])];
   const appEngineUrl = options.appEngineUrl?.trim();
@@ -204,7 +205,7 @@ export async function startEmulator<T extends Time = Time>(
   }
 }
 
-/** One Pull in five is empty, unless the plan has its own rule for that. */
+/** Adds a fault rule that makes one Pull in five return nothing, unless such a rule is given. */
 function withEmptyPulls({ seed, rules }: FaultPlan = { seed: 1, rules: [] }): FaultPlan {
   const hasOwn = checkRules(rules).some(({ kind }) => kind === 'empty-pull');
   return { seed, rules: hasOwn ? rules : [...rules, { kind: 'empty-pull', probability: 0.2 }] };

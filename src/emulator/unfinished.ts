@@ -12,8 +12,8 @@ export type UnfinishedQuery = {
 };
 
 /**
- * Work that is due or under way. `id` changes when the work moves on to a newer message or task,
- * and not when one is tried again.
+ * A delivery or task that is due or in progress. `id` changes when a subscription or queue moves on
+ * to a newer message or task, but not on a retry.
  */
 export type Unfinished = { readonly id: string; readonly what: string };
 
@@ -24,8 +24,8 @@ type Services = {
 };
 
 /**
- * One snapshot of both services, so that a message on its way from a task to a subscription is seen
- * in one of them.
+ * Lists the unfinished work of Pub/Sub and Cloud Tasks at the same instant, so that a message that
+ * a task publishes is seen either as that task or as a delivery.
  */
 export const unfinishedIn = (services: Services, query: UnfinishedQuery): Unfinished[] => [
   ...unfinishedDeliveries(services, query),
@@ -44,7 +44,8 @@ function unfinishedDeliveries(
     const { hasReady, unanswered, newestId } = pubsub.flow(name);
     if (unanswered > 0)
       return [{ id: `${name} ${newestId}`, what: `${unanswered} unacknowledged on ${name}` }];
-    // A push subscription with ready messages is in a back-off.
+    // If a push subscription has ready messages and no open push, it is in a back-off, so nothing
+    // is due now.
     return hasReady && !isPushed ? [{ id: name, what: `undelivered messages on ${name}` }] : [];
   });
 }

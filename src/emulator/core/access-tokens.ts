@@ -25,8 +25,8 @@ const prefix = 'ya29.';
 const macBytes = 32;
 
 /**
- * A token carries its claims and their HMAC under this emulator's key, so no token has to be
- * stored.
+ * Issues and verifies access tokens. Each token contains its claims and their HMAC under this
+ * emulator's key, so no token has to be stored.
  */
 export function createAccessTokens(time: Time): AccessTokens {
   const key = generateKeySync('hmac', { length: 8 * macBytes });

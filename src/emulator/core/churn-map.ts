@@ -9,10 +9,11 @@ export type ChurnMap<Key, Value> = {
 };
 
 /**
- * V8 keeps rehashing a busy `Map`, and each obsolete table references its entries and the next
- * table. Once an obsolete table reaches the old generation, deleted values survive every minor
- * collection, and their payloads pile up in the C heap, which does not shrink. Here values sit in
- * cells that `delete` empties, so an obsolete table retains no value.
+ * Creates a map whose deleted values are garbage-collected promptly. V8 often rehashes a busy
+ * `Map`, and each obsolete hash table still references its entries and the next table. Once such a
+ * table is in the old generation, deleted values survive every minor collection, and their buffers
+ * pile up in the C heap, which does not shrink. This map therefore wraps each value in an object
+ * that `delete` empties.
  */
 export function churnMap<Key, Value>(): ChurnMap<Key, Value> {
   const cells = new Map<Key, { value: Value | undefined }>();

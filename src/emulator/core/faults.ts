@@ -49,15 +49,15 @@ export type FaultRule = {
 
 export type FaultPlan = { readonly seed: number; readonly rules: readonly FaultRule[] };
 export type FaultSite = { readonly rpc?: string; readonly resource: string };
-/** A fault that has fired, which the caller must now apply. */
+/** An injected fault whose rule has matched a call. The code that serves the call must apply it. */
 export type Fault = { readonly kind: FaultKind; readonly delayMs: number };
 
 /** The faults of a running emulator. */
 export type Faults = {
   readonly seed: number;
   /**
-   * Fires the first rule of that kind that matches the site and passes its probability check, and
-   * counts the fault.
+   * Decides whether to inject a fault of this kind into a call. Uses the first rule that matches
+   * the call's method and resource and passes its probability check, and counts the fault.
    */
   roll(kind: FaultKind, site: FaultSite): Fault | undefined;
   /** Adds a rule in front of the others; returns a function that removes the rule. */
@@ -93,8 +93,8 @@ const callsOfKind: Partial<Record<FaultKind, readonly string[]>> = {
   ],
 };
 /**
- * A rule for Commit also matches BatchWrite. The toolkit sends a single write in a Commit and
- * concurrent writes in a BatchWrite, and a rule for its writes must match both.
+ * A fault rule for Commit also matches BatchWrite. The toolkit sends a single write in a Commit and
+ * concurrent writes in a BatchWrite, so a test that injects write faults needs both.
  */
 const matchesRpc = ({ rpc }: FaultRule, called: string | undefined): boolean =>
   rpc === undefined ||
@@ -187,8 +187,8 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
     rules = checked.map(activate);
   };
   /**
-   * Each rule has its own random sequence at each site, independent of calls elsewhere and of their
-   * order. The same seed therefore gives the same faults even when calls race.
+   * The random number generator for one decision of a fault rule. Each combination of rule, method
+   * and resource has its own sequence, so the same seed gives the same faults even when calls race.
    */
   const randomFor = (
     { id, rolls }: ActiveRule,
@@ -242,7 +242,7 @@ export function createFaults(plan: FaultPlan = { seed: 1, rules: [] }): Faults {
 const zeroCounts = () =>
   Object.fromEntries(Object.keys(faultKinds).map((kind) => [kind, 0])) as Record<FaultKind, number>;
 
-/** FNV-1a. */
+/** Hashes a string with FNV-1a. */
 export function hashOf(text: string): number {
   let hash = 0x811c9dc5;
   for (let index = 0; index < text.length; index++)

@@ -111,8 +111,8 @@ export function unary<Request, Response>(
 type CallSite = { readonly rpc: string; readonly resource: string };
 
 /**
- * Returns a promise only for a delayed call, so that other calls do not yield.
- *
+ * Injects the faults that slow down or fail a call before its handler runs. Returns a promise only
+ * if the call is slowed down, so that other calls continue synchronously.
  * @throws RpcError if a fault fails the call before it is applied
  */
 export function beforeCall(site: CallSite, { faults, time }: CallParts): Promise<void> | undefined {
@@ -177,7 +177,7 @@ function truncate(text: string): string {
 /** Where services are registered: the gRPC server or the REST router. */
 export type Registry = Pick<grpc.Server, 'addService'>;
 
-/** A method of `serviceOf`, with its proto definition. */
+/** A gRPC method definition, together with its protobuf method and message types. */
 export type ProtoMethod = grpc.MethodDefinition<object, object> & {
   readonly proto: protobuf.Method;
   readonly requestType: protobuf.Type;
@@ -266,8 +266,8 @@ export function readProtos(packageName: ProtoPackage): Protos {
 }
 
 /**
- * int64 as a string, enums by name, every field present, and for each oneof the name of the field
- * that is set.
+ * The options for decoding messages: int64 as a string, enums by name, every field present, and for
+ * each oneof the name of the field that is set.
  */
 const plain = { longs: String, enums: String, defaults: true, oneofs: true } as const;
 
@@ -323,8 +323,9 @@ const codecOf = (side: 'request' | 'response', type: protobuf.Type) => {
 };
 
 /**
- * A placeholder for a request that cannot be decoded: reading any field throws INVALID_ARGUMENT.
- * Throwing during decoding would overtake the responses to earlier requests on the same stream.
+ * A placeholder for a request that cannot be decoded: reading any field throws INVALID_ARGUMENT. If
+ * decoding itself threw, the error would be sent before the responses to earlier requests on the
+ * same stream.
  */
 const malformed = (reason: string): object =>
   new Proxy(

@@ -32,7 +32,7 @@ export type Policies = {
 
 const noPolicy: Policy = { version: 0, bindings: [], auditConfigs: [], etag: Buffer.from('0') };
 
-/** Starts with the policies stored in the journal. */
+/** Creates a service's store of IAM policies, and loads any policies saved in the data folder. */
 export function createPolicies(kind: string, journal: Journal): Policies {
   const policies = new Map(journal.load<Policy>(kind));
   return {
@@ -89,7 +89,8 @@ export function iamMethods(policies: Policies, find: (resource: string) => unkno
       const wrong = permissions.find((permission) => !/^\w+\.\w+\.\w+$/.test(permission));
       if (wrong !== undefined)
         throw invalidArgument(`"${wrong}" is not a permission of the form service.resource.verb`);
-      // Stands in for the same method of IAM's own API. Every service account exists.
+      // For a service account, answer as the IAM API's `testIamPermissions` would. The emulator
+      // treats every service account as existing.
       if (/^projects\/[^/]+\/serviceAccounts\/[^/]+$/.test(resource)) return { permissions };
       try {
         find(resource);

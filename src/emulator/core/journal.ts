@@ -11,8 +11,8 @@ export type Journal = {
   /** All records of a kind, ordered by key. */
   load<Value>(kind: string): Iterable<readonly [key: string, value: Value]>;
   /**
-   * The value is serialized at the next write, before `saved()` resolves, so an object that changes
-   * until then is written once.
+   * Stores a record. The value is serialized only when the pending changes are written to disk, so
+   * an object that changes several times before then is written once.
    */
   put(kind: string, key: string, value: unknown): void;
   delete(kind: string, key: string): void;
@@ -21,7 +21,7 @@ export type Journal = {
   close(): void;
 };
 
-/** Persists nothing. */
+/** The storage for an emulator without a data folder: it persists nothing. */
 export const noJournal: Journal = {
   load: () => [],
   put: () => {},
@@ -70,12 +70,12 @@ export function sqliteJournal(folder: string): Journal {
       database.exec('COMMIT');
       pending = new Map();
     } catch (error) {
-      // The changes stay pending for the next attempt: no call succeeds until its changes are on
-      // disk.
+      // Roll back, but keep the changes pending for the next attempt to write them. No call
+      // succeeds until its changes are on disk.
       try {
         database.exec('ROLLBACK');
       } catch {
-        // SQLite has rolled back by itself. Node.js 22.13 has no `isTransaction` to tell that.
+        // SQLite has already rolled back. Node.js 22.13 has no `isTransaction` to check that first.
       }
       throw error;
     }
@@ -116,7 +116,7 @@ function open(folder: string): DatabaseSync {
   let database: DatabaseSync | undefined;
   try {
     mkdirSync(folder, { recursive: true });
-    // Node.js 22 prints a warning when SQLite is loaded, so only a data folder loads it.
+    // Node.js 22 prints a warning when SQLite is loaded, so load it only if a data folder is used.
     const sqlite = process.getBuiltinModule('node:sqlite');
     database = new sqlite.DatabaseSync(join(folder, 'emulator.sqlite'));
     // Killing the process loses nothing: committed data has already reached the operating system.

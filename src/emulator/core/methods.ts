@@ -1,7 +1,7 @@
 /** A permission that a call needs on a resource. */
 export type Need = { readonly permission: string; readonly resource: string };
 
-/** State that the permission rules need and that a request does not contain. */
+/** Lookups that IAM checks need, because a request does not name every resource that it affects. */
 export type Lookups = { topicOf(subscription: string): string | undefined };
 
 type Token = { readonly serviceAccountEmail: string } | null;
@@ -40,7 +40,8 @@ const on =
 const itself = (name: string) => name;
 
 /**
- * An account belongs to the project that its address names, or else to the project of the request.
+ * The permission needed to act as the service account that a push or task token names. The account
+ * belongs to the project in its email address, or else to the project of the request.
  */
 function actAs(token: Token | undefined, within: string): Need[] {
   const email = token?.serviceAccountEmail;

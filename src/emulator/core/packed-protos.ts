@@ -1,8 +1,8 @@
 import { readFileSync } from 'node:fs';
 
 /**
- * The protos of Google's packages, which the build writes into this module. Only a bundled program
- * loads it: it has no such packages.
+ * Copies of the protos in Google's client packages, which the build writes into this module. Only a
+ * bundled program loads the module, because such a program lacks those packages.
  */
 export const packedProtos: Readonly<Record<string, string>> = {
   '@google-cloud/firestore': readFileSync(

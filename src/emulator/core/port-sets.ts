@@ -24,7 +24,10 @@ export const variablesOf = (addresses: Addresses): Readonly<Record<string, strin
   METADATA_SERVER_DETECTION: 'none',
 });
 
-/** The emulator's ports: one for each service, for the owner and for each account. */
+/**
+ * Manages the emulator's ports. Each account, including the default account with all permissions,
+ * gets its own set of three ports, one for each service.
+ */
 export function createPortSets(
   listen: (service: ServiceName, port: number, account: string) => Promise<ListeningServer>,
 ) {

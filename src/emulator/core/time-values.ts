@@ -1,8 +1,8 @@
 // Validates the arguments of a manual clock, which tests in plain JavaScript call without types.
 
 /**
- * The number that a value adds to a time, or `NaN`. The times and durations of libraries such as
- * Luxon add their ms, whereas a string or a `Date` would turn the sum into text.
+ * Converts a value to ms as `0 + value` does, or returns `NaN` if that gives no number. This
+ * accepts the times and durations of libraries such as Luxon, and rejects a string or a `Date`.
  */
 export function addedMsOf(value: unknown): number {
   try {

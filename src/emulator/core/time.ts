@@ -157,8 +157,9 @@ function afterIdle(idleMs: number, run: () => void): () => void {
 }
 
 /**
- * How long an advance waits for unfinished tracked work, in real ms of event loop idle time. The
- * wait is limited because that work may itself be waiting for the clock to advance.
+ * How long a manual clock waits for work that its timers started, such as an HTTP request, before
+ * it advances further. Measured in real ms of event loop idle time. The wait is limited because
+ * that work may itself be waiting for the clock to advance.
  */
 const maxIdleWaitMs = 250;
 
@@ -169,18 +170,21 @@ function warnOfStepBack(): void {
   );
 }
 
-/** Sets the calendar of a manual clock back. Each timer keeps its remaining wait. */
+/** Sets the date and time of a manual clock back. Each timer keeps its remaining wait. */
 type SetBack = (toMs: number) => void;
 
 /** A registered symbol, because a test runner may load the package twice. */
 const setBackKey = Symbol.for('pubsub-toolkit.time.setBack');
 
-/** `undefined` unless the clock comes from `manualTime`. */
+/** The function that sets a clock back; `undefined` unless the clock comes from `manualTime`. */
 export const setBackOf = (time: Time | undefined): SetBack | undefined => Object(time)[setBackKey];
 
-/** The manual clock. The package's `manualTime` reads its start, and then calls this. */
+/**
+ * Creates a clock that moves only when it is advanced. The public `manualTime` parses its start
+ * time, and then calls this function.
+ */
 export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
-  // Timers follow this time, which never goes back. The calendar is `setBackMs` behind it.
+  // Timers follow this time, which never goes back. `nowMs` returns this time minus `setBackMs`.
   let steadyMs = startAtMs;
   let setBackMs = 0;
   const timers = timerHeap<() => void>();

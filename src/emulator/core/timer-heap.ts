@@ -23,8 +23,8 @@ const isBefore = (left: Timer<unknown>, right: Timer<unknown>) =>
   left.dueAtMs < right.dueAtMs || (left.dueAtMs === right.dueAtMs && left.serial < right.serial);
 
 /**
- * Most leases end by an ack long before they are due, so cancelled timers are removed once they
- * fill more than half of the heap.
+ * The heap is rebuilt without its cancelled timers once they exceed this number and fill more than
+ * half of it. They are common, because most ack deadlines are cancelled long before they are due.
  */
 const minCancelledToSweep = 1_000;
 

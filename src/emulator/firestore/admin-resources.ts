@@ -6,7 +6,7 @@ import { everyGroup, type IndexCatalog } from './index-catalog.ts';
 import type { CompositeIndex, FieldOverride, IndexField } from './index-definitions.ts';
 import { checkDatabase, nameField } from './paths.ts';
 
-/** Holds the settings of every field that has no override. */
+/** The database's default index settings, which apply to every field that has no override. */
 export const defaults: FieldOverride = {
   collectionGroup: '__default__',
   fieldPath: '*',
@@ -82,8 +82,8 @@ export const find = (overrides: readonly FieldOverride[], group: string, path: s
   );
 
 /**
- * The override that a field inherits its indexes from: that of the nearest enclosing map, else that
- * of the collection group, else the database's default.
+ * Finds the index settings that a field inherits: those of the nearest enclosing map that has its
+ * own, else those of the collection group, else the database's default.
  */
 function ancestorOf(
   { collectionGroup, fieldPath }: FieldOverride,

@@ -6,10 +6,10 @@ import { conditionsOf } from './query-limits.ts';
 import type { StructuredQuery } from './structured-query.ts';
 
 /**
- * Adds the sort orders that an aggregation implies. A sum or an average is read from an index in
- * which its field follows the query's own orders, in the direction of the last order. Limit and
- * offset therefore apply in that order, and count only documents that have the field.
- *
+ * Adds the sort orders that an aggregation implies. Firestore reads a sum or an average from an
+ * index that sorts by the query's own fields and then by the aggregated field, in the direction of
+ * the last sort order. Limit and offset therefore apply in that order, and count only documents
+ * that have the aggregated field.
  * @throws INVALID_ARGUMENT if such a field would have to follow the document name
  */
 export function inAggregatedOrder(

@@ -43,11 +43,14 @@ export type Reader = Snapshot & {
 };
 
 export type Database = {
-  /** In production mode, use `readWith` for a read that may be part of a transaction. */
+  /**
+   * Starts a read without waiting for locks. If the read may be part of a transaction, use
+   * `readWith`, because in the emulator's production mode such a read may have to wait.
+   */
   read(consistency: Consistency): Reader;
   /**
-   * In production mode, a read in a transaction may wait for a lock. `use` then runs again, so it
-   * must have no effect before its last read.
+   * Runs `use` with a reader. In the emulator's production mode, a read in a transaction may have
+   * to wait for a lock. `use` then runs again, so it must have no side effect before its last read.
    */
   readWith<Answer>(
     consistency: Consistency,
@@ -67,7 +70,7 @@ export type Database = {
   readonly documents: Documents;
   /** Ends the open transactions, and rejects the requests that wait for locks. */
   close(): void;
-  /** Closes the database, and deletes its records from the journal. */
+  /** Closes the database, and deletes its records from the data folder. */
   erase(): void;
 };
 
@@ -77,7 +80,7 @@ export type DatabaseParts = {
   readonly name: string;
   readonly time: Time;
   readonly journal: DatabaseJournal;
-  /** The state restored from the journal after a restart. */
+  /** The database's state as loaded from the data folder after a restart. */
   readonly kept?: KeptDatabase | undefined;
   /** How long a request waits for a lock. */
   readonly lockTimeoutMs: number;
@@ -213,7 +216,8 @@ export function createDatabase({
       if (transaction.snapshotAtMicros !== undefined && writes.length > 0)
         throw invalidArgument('a read-only transaction cannot write');
       const planned = plan(writes);
-      // Release the transaction's own locks first, so that its commit does not abort it.
+      // Release the transaction's own read locks first. A commit aborts every transaction that has
+      // read a changed document, and would otherwise abort its own transaction.
       locks.release(transaction);
       const response = apply(planned);
       transactions.end(transaction, { kind: 'committed', response });

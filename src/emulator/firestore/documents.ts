@@ -20,23 +20,23 @@ export function inScope(
   return allDescendants ? collection.startsWith(`${parent}/`) : parentOf(collection) === parent;
 }
 
-/** Smaller collections get no order index, because sorting them is as fast as a lookup. */
+/** Smaller collections get no presorted index, because sorting them is as fast as a lookup. */
 const minDocumentsForOrderIndex = 1_000;
-/** The limit of order indexes per collection. Each index uses memory for every document. */
+/** The most presorted indexes per collection. Each index uses memory for every document. */
 const maxOrderIndexes = 20;
 
 type Collection = {
   readonly documents: Map<string, StoredDocument>;
   readonly index: TextIndex;
-  /** Order indexes, created on demand and keyed by the query's sort orders. */
+  /** Presorted indexes of the documents, created on demand and keyed by a query's sort orders. */
   readonly orders: Map<string, OrderIndex>;
 };
 
 export type Documents = {
   get(name: string): StoredDocument | undefined;
   /**
-   * The documents in a scope. With `equalities`, documents that do not match may be left out, so
-   * the caller must still filter.
+   * The documents of the collections that a query searches. Documents that fail the `equalities`
+   * filters may or may not be included, so the caller must still filter.
    */
   scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
   /** The candidate documents of a query, in the query's order; `undefined` if `scan` is faster. */
@@ -91,7 +91,7 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       )
         return undefined;
       const { documents, index, orders } = collection;
-      // If few documents match, a scan beats walking the order index until enough are found.
+      // If few documents match, scanning those is faster than walking the presorted index.
       const matchCount = index.candidates(plan.equalities)?.size ?? documents.size;
       if (matchCount * matchCount < count * documents.size) return undefined;
       const name = JSON.stringify(

@@ -29,7 +29,7 @@ export type CompiledFilter = {
   readonly test: Predicate;
   /** The fields with inequality filters, which add implicit sort orders. */
   readonly inequalities: readonly string[];
-  /** String equalities that every matching document satisfies, used for text index lookups. */
+  /** The `field == string` filters that every matching document satisfies, for index lookups. */
   readonly equalities: readonly TextEquality[];
   /** Every matching document lies within these bounds. */
   readonly bounds: readonly Bound[];

@@ -14,9 +14,9 @@ const kind = 'firestore-indexes';
 export type IndexCatalog = ReturnType<typeof createIndexCatalog>;
 
 /**
- * The indexes and field settings of each database. The configured definitions apply to all
- * databases. Once the admin API has changed a collection group, that group has its own definitions.
- * @param isStrict without `given`, the toolkit's own definitions are the configured ones
+ * Holds the indexes and field settings of each database. The definitions in `given` apply to all
+ * databases, except for collection groups that have been changed through the admin API.
+ * @param isStrict use the toolkit's own index definitions if `given` is undefined
  * @throws Error that names the invalid entry of `given`
  */
 export function createIndexCatalog(given: unknown, isStrict: boolean, journal: Journal) {
@@ -45,8 +45,9 @@ export function createIndexCatalog(given: unknown, isStrict: boolean, journal: J
     listed,
 
     /**
-     * The definitions that queries are checked against. Without configured definitions, returns
-     * `undefined` and every query is served, whatever the admin API has added.
+     * The index definitions that queries are checked against. If the emulator was given none,
+     * returns `undefined`, and every query is served regardless of the indexes added through the
+     * admin API.
      */
     enforced(database: string, group: string): IndexDefinitions | undefined {
       const definitions = configuredFor(group);

@@ -53,8 +53,8 @@ export function indexesFor(plan: QueryPlan, query: StructuredQuery): CompositeIn
 }
 
 /**
- * The index that a query needs: the `compared` fields in any order, followed by the `sorted` fields
- * in the given order.
+ * The index that a query needs: first the fields of its equality and array filters (`compared`) in
+ * any order, then the fields that it sorts by (`sorted`) in the given order.
  */
 type Need = {
   readonly collectionGroup: string;
@@ -99,11 +99,10 @@ function withoutName(fields: readonly IndexField[]): readonly IndexField[] {
 }
 
 /**
- * Throws unless the indexes can serve the query. An index is usable if it consists of compared
- * fields followed by exactly the sorted fields. Usable indexes are merged, and together they must
- * cover every compared field.
- *
- * @see the firestore documentation, "Taking advantage of index merging"
+ * Throws unless the indexes can serve the query. An index is usable if it starts with fields of the
+ * query's equality or array filters, followed by exactly the query's sort fields. Usable indexes
+ * are merged, and together they must cover all those filters. @see the firestore documentation,
+ * "Taking advantage of index merging"
  */
 function requireIndex(definitions: IndexDefinitions, need: Need): void {
   const { compared, sorted } = need;
@@ -163,7 +162,7 @@ function ancestors(fieldPath: string): string[] {
   return segments.map((_, index) => segments.slice(0, segments.length - index).join('.'));
 }
 
-/** The compared fields that an index covers; undefined if the query cannot use the index. */
+/** The query's filter fields that an index covers; undefined if the query cannot use the index. */
 function servedBy(
   fields: readonly IndexField[],
   { compared, sorted }: Need,

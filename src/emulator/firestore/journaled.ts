@@ -17,13 +17,13 @@ export type KeptOutcome = {
   readonly forgetAtMs: number;
 };
 
-/** One database, as restored from the journal after a restart. */
+/** One database, as loaded from the data folder after a restart. */
 export type KeptDatabase = {
   readonly name: string;
   /** The time of the latest commit. */
   readonly committedAtMicros: number;
   readonly documents: readonly StoredDocument[];
-  /** Sorted by `forgetAtMs`, earliest first. */
+  /** The saved responses to transactions' commits, those that expire first at the front. */
   readonly outcomes: readonly KeptOutcome[];
 };
 
@@ -33,7 +33,8 @@ export type DatabaseJournal = {
   remember(outcome: KeptOutcome): void;
   forget(transactionId: string): void;
   /**
-   * Deletes the records of the database and of the given documents, but not the commit outcomes.
+   * Deletes the saved records of the database and of the given documents, but keeps the saved
+   * responses to commits.
    */
   erase(documents: Iterable<StoredDocument>): void;
 };

@@ -10,12 +10,15 @@ export type ListenAnswer = Record<string, unknown>;
 
 type TargetChangeType = 'NO_CHANGE' | 'ADD' | 'REMOVE' | 'CURRENT' | 'RESET';
 
-/** A state change of one target. */
+/** Builds the `Listen` response that reports a state change of one target (a watched query). */
 export function targetAnswer(targetChangeType: TargetChangeType, targetId: number): ListenAnswer {
   return { targetChange: { targetChangeType, targetIds: [targetId] } };
 }
 
-/** A state change of one target, with a read time and a token from which the client can resume. */
+/**
+ * Builds the `Listen` response that reports a state change of one target (a watched query), with a
+ * read time and a token from which the client can resume.
+ */
 export function targetAnswerAt(
   targetChangeType: TargetChangeType,
   targetId: number,
@@ -32,8 +35,8 @@ export function targetAnswerAt(
 }
 
 /**
- * Marks all targets as consistent at this read time. Only then does the client show the preceding
- * changes.
+ * Builds the `Listen` response that marks everything the client watches as consistent at this read
+ * time. Only then does the client show the preceding changes.
  */
 export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
   return {
@@ -46,7 +49,7 @@ export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
   };
 }
 
-/** Rejects a target, with the error as the cause. */
+/** Builds the `Listen` response that rejects a request to watch a query or documents. */
 export function refusal(targetId: number, { code, message }: RpcError): ListenAnswer {
   return {
     targetChange: { targetChangeType: 'REMOVE', targetIds: [targetId], cause: { code, message } },
@@ -61,8 +64,8 @@ export type Shown = {
 };
 
 /**
- * The responses for a change of a view. A document that left the view is reported as deleted, or as
- * removed if it still exists.
+ * Builds the `Listen` responses for a change in a watched result. A document that left the result
+ * is reported as deleted, or as removed if it still exists.
  */
 export function changeAnswers(
   { shown, gone }: ViewChange,

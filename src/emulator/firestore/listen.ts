@@ -56,7 +56,7 @@ type ListenCall = ServerDuplexStream<ListenRequest, ListenAnswer>;
 
 export type Listens = {
   open(call: ListenCall): void;
-  /** The document names or the collection path of each open target. */
+  /** The document names or the collection path that each open listener watches. */
   targets(): string[];
   /** Ends every stream with UNAVAILABLE. */
   end(): void;
@@ -66,7 +66,7 @@ export type ListenParts = {
   readonly databases: Databases;
   readonly calls: CallParts;
   readonly planned: Planner;
-  /** Receives the number of documents that each snapshot reads. */
+  /** Called with the number of document reads to bill for each snapshot sent to a listener. */
   readonly counted: CountReads;
 };
 

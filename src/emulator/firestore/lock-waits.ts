@@ -17,8 +17,8 @@ export type LockWaits = {
   checkDocument(transaction: Transaction, name: string): void;
   checkResult(transaction: Transaction, takesPart: Predicate): void;
   /**
-   * Runs a commit once it has its locks. If its transaction ends first, `run` is called at once and
-   * must report the outcome.
+   * Calls `run` once a commit has its write locks. If the transaction ends while the commit waits,
+   * `run` is called at once without the locks, and must report how the transaction ended.
    */
   commit<Answer>(
     transaction: Transaction | undefined,
@@ -38,7 +38,7 @@ export type LockWaitsParts = {
   readonly transactions: Transactions;
 };
 
-/** Interrupts a request until `lasts` returns false. */
+/** Thrown when a request needs a lock that is taken. The request waits until `lasts` is false. */
 class Conflict extends Error {
   readonly lasts: () => boolean;
   /** The write locks that the waiting commit needs. Younger requests for them queue behind it. */
@@ -134,7 +134,11 @@ export function createLockWaits({
     }
   };
 
-  /** @throws Conflict if an older commit waits to write something that `overlaps` */
+  /**
+   * Makes a request wait behind any older commit that is itself waiting to write the same
+   * documents.
+   * @throws Conflict if `overlaps` is true for the locks that such a commit needs
+   */
   const yieldToCommits = (
     priority: Priority,
     overlaps: (reserved: WriteLocks) => boolean,

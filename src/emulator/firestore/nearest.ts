@@ -34,8 +34,8 @@ const measures = new Map<string, Measure>([
 ]);
 
 /**
- * Turns a plan into a nearest-neighbour search over the rows that have a vector of the query's
- * dimension. The nearest row comes first, and the plan's order breaks ties.
+ * Turns a query into a nearest-neighbour search over the documents that have a vector of the right
+ * dimension. The nearest document comes first, and the query's sort order breaks ties.
  */
 export function nearestOf(plan: QueryPlan, query: StructuredQuery, search: FindNearest): QueryPlan {
   if (query.limit || query.offset > 0 || query.startAt || query.endAt)

@@ -4,7 +4,10 @@ import type { StoredDocument } from './values.ts';
 
 /** How far into the past production allows reads: one hour. */
 export const reachMicros = 3_600_000_000;
-/** Limits on the old versions kept, so that an hour of heavy writes cannot fill the memory. */
+/**
+ * At most this many old document versions are kept for reads at a past time, so that an hour of
+ * heavy writes cannot fill the memory. `mostMebibytes` limits their total size.
+ */
 export const mostVersions = 10_000;
 export const mostMebibytes = 8;
 
@@ -14,14 +17,17 @@ export const mostMebibytes = 8;
  */
 export type Past = {
   note(changes: Iterable<Change>, commitAtMicros: number): void;
-  /** The earliest time for which all versions are still available. */
+  /** The earliest read time for which the old versions of all documents are still available. */
   knownSinceMicros(): number;
   /**
-   * The versions that were current at `atMicros` and have since been replaced or deleted, by name.
-   * `atMicros` must be at or after `knownSinceMicros()`, or be pinned by `hold`.
+   * The document versions that were current at `atMicros` and have since been replaced or deleted,
+   * by name. `atMicros` must be at or after `knownSinceMicros()`, or have been passed to `hold`.
    */
   replacedSince(atMicros: number): ReadonlyMap<string, StoredDocument>;
-  /** Pins the versions that were current at `atMicros`, even beyond the limits, until `release`. */
+  /**
+   * Keeps the document versions that were current at `atMicros` until `release` is called, even if
+   * the limits on the age, number and size of old versions would evict them.
+   */
   hold(holder: string, atMicros: number): void;
   release(holder: string): void;
 };
@@ -37,7 +43,7 @@ const wasCurrentAt = ({ document, untilMicros }: Version, atMicros: number) =>
   document.updatedAtMicros <= atMicros && atMicros < untilMicros;
 
 export function createPast(sinceMicros: number): Past {
-  /** Oldest first, starting at index `first`. Earlier slots are empty. */
+  /** The old document versions, oldest first. The slots before the index `first` are empty. */
   let versions: (Version | undefined)[] = [];
   let first = 0;
   let keptBytes = 0;
@@ -45,8 +51,8 @@ export function createPast(sinceMicros: number): Past {
   const holds = new Map<string, Hold>();
 
   /**
-   * Gives an evicted version to the latest hold that needs it, which keeps it for all holds. If no
-   * hold needs the version, it is discarded.
+   * Saves an evicted document version if a reader has pinned a time (`hold`) at which it was
+   * current. It is stored only with the last such reader, where the other readers find it too.
    */
   const passToHold = (version: Version) => {
     let keeper: Hold | undefined;

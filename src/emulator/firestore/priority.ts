@@ -1,8 +1,11 @@
-/** Decides lock conflicts in production mode. Both numbers come from one counter. */
+/**
+ * A transaction's rank in lock conflicts in production mode, where the older transaction wins. Both
+ * numbers come from one counter that grows with each new transaction.
+ */
 export type Priority = {
-  /** When the first attempt began. A retry inherits it. */
+  /** The counter value at which the transaction's first attempt began. A retry keeps this value. */
   readonly age: number;
-  /** When this attempt began. It breaks the tie between two attempts of one transaction. */
+  /** The counter value at which this attempt began. It orders two attempts of one transaction. */
   readonly serial: number;
 };
 
@@ -12,11 +15,14 @@ export const byPriority = (a: Priority, b: Priority): number =>
 
 export const isOlder = (a: Priority, b: Priority): boolean => byPriority(a, b) < 0;
 
-/** The id carries the age, so that a retry inherits it however long ago its predecessor ended. */
+/**
+ * Builds a transaction id that includes the transaction's age. A retry names the id of its previous
+ * attempt, and so keeps its priority however long ago that attempt ended.
+ */
 export const transactionId = (prefix: string, { age, serial }: Priority): string =>
   age === serial ? `${prefix}-${serial}` : `${prefix}-${serial}-${age}`;
 
-/** `undefined` for an id that was not made with this prefix. */
+/** Reads the age from a transaction id; `undefined` if the id was not made with this prefix. */
 export function ageIn(prefix: string, id: string): number | undefined {
   if (!id.startsWith(prefix)) return undefined;
   const [, serial, age = serial] =

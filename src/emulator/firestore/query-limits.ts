@@ -87,7 +87,8 @@ function checkCombination(filter: Filter, conditions: readonly Condition[]): voi
   const branchings = conditions.filter(({ op }) => choices.has(op)).length + orsIn(filter);
   if (negated[0] === 'NOT_IN' && branchings > 0)
     throw invalidArgument('a query with NOT_IN may have no IN, ARRAY_CONTAINS_ANY or OR');
-  // Most queries are too simple to fail the check below, so skip expanding their filter.
+  // Only a query with alternatives or several array filters can fail the check below. For other
+  // queries, skip the expansion of the filter.
   if (
     branchings < 2 &&
     orsIn(filter) === 0 &&

@@ -29,7 +29,7 @@ export type Row = {
 export type QueryPlan = {
   readonly scope: Scope;
   readonly equalities: readonly TextEquality[];
-  /** The explicit orders, then the implicit ones; the last is by document name. */
+  /** The query's sort orders, then those that Firestore adds. The last is by document name. */
   readonly orders: readonly Order[];
   /**
    * The document with its sort keys, whether or not it matches the query; undefined if it lacks a
@@ -42,15 +42,18 @@ export type QueryPlan = {
   rowOf(document: StoredDocument): Row | undefined;
   compare(left: Row, right: Row): number;
   /**
-   * Where a document sorts relative to the query's range; only documents `within` the range can be
-   * rows.
+   * Whether a document sorts before, within or behind the range that the query's cursors and
+   * filters allow. Only documents within the range can be in the result.
    */
   position(document: StoredDocument): 'before' | 'within' | 'behind';
   readonly offset: number;
   readonly limit: number;
   /** The fields to return; all fields when absent. */
   readonly select: readonly FieldPath[] | undefined;
-  /** Set for a nearest-neighbour query; `searched` selects the candidates. */
+  /**
+   * Set for a nearest-neighbour query. `searched` is the query that selects the candidate
+   * documents.
+   */
   readonly vector?: {
     readonly fieldPath: string;
     readonly dimension: number;

@@ -20,8 +20,8 @@ import { compareNames } from './text-order.ts';
 import { compareValues, type StoredDocument, type Value } from './values.ts';
 
 /**
- * A query's rows. `last` is the last row if the limit was reached: documents that sort after it
- * cannot change the result.
+ * A query's result. If the limit was reached, `last` is the last document: documents that sort
+ * after it cannot change the result.
  */
 export type QueryResult = {
   readonly rows: readonly Row[];

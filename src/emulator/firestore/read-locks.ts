@@ -11,7 +11,7 @@ export type ReadLocks<Holder> = {
   lockDocument(holder: Holder, name: string): void;
   lockResult(holder: Holder, takesPart: Predicate): void;
   release(holder: Holder): void;
-  /** The holders whose reads these changes would invalidate. */
+  /** The transactions that have read something that these changes would modify. */
   holdersOf(changes: Iterable<Change>): Set<Holder>;
 };
 

@@ -9,8 +9,8 @@ import {
 } from '../core/grpc.ts';
 
 /**
- * Wraps a server-streaming method whose responses all come from one instant. A handler that may
- * have waited calls `checkWanted`, which throws if the client has cancelled in the meantime.
+ * Wraps a server-streaming method that computes all its responses at once. A handler that may have
+ * waited for a lock calls `checkWanted`, which throws if the client has cancelled meanwhile.
  */
 export function streaming<Request extends { readonly database?: string; readonly parent?: string }>(
   rpc: string,

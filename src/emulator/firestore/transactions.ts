@@ -27,18 +27,24 @@ export type Transaction = {
 /** A transaction expires after `idleMs` without use, or `totalMs` after it began. */
 const idleMs = 60_000;
 const totalMs = 270_000;
-/** How long outcomes are kept. Clients retry a commit with the same id for up to ten minutes. */
+/**
+ * How long the result of a commit is kept, to answer a repeated commit. Clients retry a commit with
+ * the same transaction id for up to ten minutes.
+ */
 const outcomeRetentionMs = 600_000;
 /**
- * Limits the memory for outcomes under load. Fewer transactions than this are expected to commit
- * between two attempts of one commit.
+ * The most commit results to keep, which limits memory under load. Fewer transactions than this are
+ * expected to commit between two attempts of one commit.
  */
 const maxOutcomes = 20_000;
 
 export type Transactions = {
-  /** @param retried the id of the transaction whose age this one inherits; ignored if unknown */
+  /**
+   * @param retried the id of the transaction that this one retries, and whose priority in lock
+   *   conflicts it inherits; ignored if unknown
+   */
   begin(snapshotAtMicros?: number, retried?: string): Transaction;
-  /** The priority of a commit without a transaction: younger than all that have begun. */
+  /** The lock priority for a commit outside a transaction. It ranks after all open transactions. */
   nextPriority(): Priority;
   isLive(transaction: Transaction): boolean;
   /**
@@ -48,9 +54,12 @@ export type Transactions = {
    */
   live(id: string): Transaction;
   outcomeOf(id: string): CommitResult | undefined;
-  /** Ends a transaction and releases its locks. Without an outcome, no record of it remains. */
+  /**
+   * Ends a transaction and releases its locks. `outcome` is kept to answer a repeated commit;
+   * without it, the transaction is forgotten.
+   */
   end(transaction: Transaction, outcome?: CommitResult): void;
-  /** Ends the transaction with this id, if it is open, without recording an outcome. */
+  /** Ends the transaction with this id, if it is open, and keeps no commit result for it. */
   endById(id: string): void;
   /** The number of open transactions. */
   count(): number;
@@ -82,8 +91,8 @@ export function createTransactions({
   for (const { id, response, forgetAtMs } of kept)
     outcomes.set(id, { outcome: { kind: 'committed', response }, forgetAtMs });
   /**
-   * The ids of the outcomes, oldest first. Reading a Map's first entry would be slow, because the
-   * iterator has to skip all deleted entries.
+   * The ids of the transactions whose commit results are kept, oldest first. Reading a Map's first
+   * entry instead would be slow, because the iterator has to skip all deleted entries.
    */
   const byAge = readyQueue<string>();
   for (const { id } of kept) byAge.push(id);
@@ -118,7 +127,10 @@ export function createTransactions({
     outcomes.delete(id);
     journal.forget(id);
   };
-  /** Reads postpone the expiry, so the timer checks it again on firing and re-arms if needed. */
+  /**
+   * Ends a transaction when it expires. Reads postpone the expiry, so the timer checks the expiry
+   * time again when it fires, and restarts if needed.
+   */
   const watchExpiry = (transaction: Transaction): (() => void) =>
     time.at(expiresAtMs(transaction), () => {
       const entry = live.get(transaction.id);

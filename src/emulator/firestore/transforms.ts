@@ -26,7 +26,10 @@ export type FieldTransform = { readonly fieldPath: string } & (
   | { readonly transformType: 'removeAllFromArray'; readonly removeAllFromArray: Items }
 );
 
-/** `value` is stored, and `result` is returned to the caller (null for array transforms). */
+/**
+ * The outcome of a field transform. `value` is stored, and `result` is returned to the client (null
+ * for array transforms).
+ */
 export type Transformed = { readonly value: Value; readonly result: Value };
 
 export function transformed(

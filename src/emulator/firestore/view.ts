@@ -6,9 +6,11 @@ import type { StoredDocument } from './values.ts';
 
 /** The result set of one listen target, updated after each commit. */
 export type View = {
-  /** The initial result. A missing document that is watched by name is listed in `gone`. */
+  /** The listener's initial result. A document that is watched by name but missing is in `gone`. */
   first(): ViewChange;
-  /** Updates the view for a commit that was just applied, and returns the difference. */
+  /**
+   * Updates the listener's result for a commit that was just applied, and returns the difference.
+   */
   after(changes: readonly Change[]): ViewChange;
 };
 
@@ -40,8 +42,9 @@ function splitByExistence(
 }
 
 /**
- * The view of a query. Without a limit or offset, each changed document is tested on its own.
- * Otherwise the query is rerun, because a document that leaves the result lets another in.
+ * Keeps a query's result up to date for a listener. Without a limit or offset, each changed
+ * document is tested on its own. Otherwise the query is rerun, because a document that leaves the
+ * result lets another in.
  */
 export function queryView(plan: QueryPlan, documents: Documents): View {
   return Number.isFinite(plan.limit) || plan.offset > 0

@@ -7,8 +7,8 @@ import { type CommitPlan, targetOf, type Write } from './writes.ts';
 export type WriteLocks = ReadonlyMap<string, Change>;
 
 /**
- * Preconditions are checked under the locks, so a commit needs them even if a precondition fails
- * now. An invalid commit needs none.
+ * The write locks that a commit needs. Preconditions are checked while the locks are held, so a
+ * commit needs its locks even if a precondition fails now. An invalid commit needs none.
  */
 export function writeLocksOf(
   writes: readonly Write[],

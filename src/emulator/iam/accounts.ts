@@ -2,7 +2,7 @@ import { hostVariables, type Ports } from '../core/port-sets.ts';
 import type { Authority } from './authority.ts';
 import { checkEmail, checkGrants, type Grant } from './grants.ts';
 
-/** An account of a strict emulator. */
+/** A service account of an emulator that enforces IAM (`strict`). */
 export type Account = {
   readonly email: string;
   /** The environment variables that make a process call the emulator as this account. */
@@ -26,9 +26,9 @@ export type Accounts = {
 };
 
 /**
- * Clients send no credentials to an emulator, so each account has three ports of its own.
- *
- * @param serve opens the ports of an account, and returns its variables
+ * Manages the emulator's service accounts. Clients send no credentials to an emulator, so each
+ * account gets three ports of its own, and the port identifies the caller.
+ * @param serve opens the ports of an account, and returns its environment variables
  */
 export function createAccounts(
   authority: Authority,

@@ -6,7 +6,7 @@ import { isAllowed } from './decide.ts';
 import type { Grant } from './grants.ts';
 import { refusalOf } from './refusal.ts';
 
-/** The account of the emulator's own ports. It has every permission. */
+/** The account that callers have on the emulator's main ports. It has every permission. */
 export const owner = 'owner';
 
 /** A permission that a call of an account needed. `account` is an email address, or `owner`. */
@@ -21,7 +21,8 @@ export type Authority = Lookups & {
   /** Replaces the grants of an account. */
   grant(email: string, grants: readonly Grant[]): void;
   /**
-   * Identifies a call's account: by its access token on the owner's ports, otherwise by its port.
+   * Identifies the account that makes a call. On an account's own port, that is the port's account.
+   * On the main ports, an access token may name another account.
    * @throws UNAUTHENTICATED
    */
   callerOf(ofPort: string, authorization: string | undefined): string;
@@ -48,7 +49,8 @@ export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityPart
     topicOf,
     grant: (email, given) => void grants.set(email, given),
     callerOf(ofPort, authorization) {
-      // Clients send other tokens to emulators, such as `owner`; those name no account.
+      // Only a token in Google's format names an account. Clients also send others, such as
+      // `owner`.
       const [, token] = /^Bearer (ya29\..+)$/i.exec(authorization ?? '') ?? [];
       if (token === undefined || ofPort !== owner) return ofPort;
       const access = identity.accessOf(token);

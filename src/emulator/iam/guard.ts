@@ -21,8 +21,8 @@ type Answer = (error: Partial<StatusObject> | null, response?: object) => void;
 type Handler = (call: Call, answer: Answer) => void;
 
 /**
- * The same services with IAM in front of each method, for the ports of one account. gRPC and REST
- * both register through it.
+ * Wraps the registration of services so that every method first checks the account's IAM
+ * permissions. Both gRPC and REST register their methods this way.
  */
 export function guarded(register: Register, authority: Authority, account: string): Register {
   return (server) =>
@@ -80,8 +80,9 @@ type StreamRequest = {
 };
 
 /**
- * The handler never sees a refused request. Throwing ends the call; Listen only removes the target,
- * which its clients report at once.
+ * Checks the permissions for each request of a stream, before the handler sees the request. A
+ * denial ends the call. In Firestore's `Listen`, a denial only removes the requested target,
+ * because clients report that at once.
  */
 function checkEach(call: Call, check: (request: object) => void): void {
   let named: object | undefined;

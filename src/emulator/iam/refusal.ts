@@ -2,7 +2,10 @@ import { errorWithInfo } from '../core/error-info.ts';
 import { type RpcError, status } from '../core/grpc.ts';
 import type { Need } from '../core/methods.ts';
 
-/** Keeps the trailer below the 8 KiB that clients accept. */
+/**
+ * Truncating names to this length keeps the error's gRPC trailer below the 8 KiB that clients
+ * accept.
+ */
 const longestName = 400;
 
 /**

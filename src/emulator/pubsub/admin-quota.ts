@@ -12,7 +12,7 @@ export type AdminQuota = {
 const operationsPerMinute = 6_000;
 const minuteMs = 60_000;
 
-/** Every other method is an administrator operation. */
+/** The methods that do not count against Pub/Sub's quota of administrator operations. */
 const messageMethods = new Set([
   'Publish',
   'Pull',
@@ -22,8 +22,8 @@ const messageMethods = new Set([
 ]);
 
 /**
- * The first field that is set names the request's own resource. Later fields may name another
- * project.
+ * The request fields that may name the project whose quota is charged. The first field that is set
+ * decides, because it names the request's own resource; later ones may be in another project.
  */
 const resourceFields = [
   'parent',
@@ -35,7 +35,10 @@ const resourceFields = [
   'topic',
 ];
 
-/** A project's minute begins with its first operation after the previous minute has ended. */
+/**
+ * Counts administrator operations per project in one-minute windows. A window starts with the first
+ * operation after the previous window has ended.
+ */
 export function createAdminQuota(time: Time): AdminQuota {
   const minutes = new Map<string, { readonly endsAtMs: number; readonly used: number }>();
   return {
@@ -53,7 +56,9 @@ export function createAdminQuota(time: Time): AdminQuota {
   };
 }
 
-/** `undefined` for a malformed name, which the method rejects. */
+/**
+ * The project that a request is about; `undefined` for a malformed name, which is rejected later.
+ */
 function projectOf(request: object): string | undefined {
   for (const field of resourceFields) {
     const value: string | { readonly name: string } | null | undefined = Reflect.get(

@@ -19,7 +19,10 @@ export type BacklogMessage = {
   readonly lease: { readonly ackId: string; readonly untilMs: number } | undefined;
 };
 
-/** A subscription's ready and outstanding messages. Messages in a back-off count as neither. */
+/**
+ * How many of a subscription's deliveries are unanswered, and whether more messages are ready.
+ * Messages that wait for a retry back-off count as neither.
+ */
 export type Flow = {
   readonly hasReady: boolean;
   /** How many deliveries a connected consumer has not answered yet. */
@@ -39,8 +42,9 @@ export type Backlog = Consumers & {
    */
   modifyDeadline(ackId: string, ms: number): boolean;
   /**
-   * Resets the backlog for a seek. Among the stored messages and `more`, exactly those that pass
-   * `isWanted` become unacked and available. All outstanding leases end.
+   * Resets the backlog for a seek. `more` adds the messages that a topic or snapshot has retained.
+   * Of all these messages, exactly those that pass `isWanted` become unacked and available. All
+   * outstanding deliveries end.
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   unacked(): readonly PubsubMessage[];
@@ -79,7 +83,9 @@ export type BacklogParts = {
   readonly forwardDead: (item: Item) => boolean;
 };
 
-/** The most messages that a consumer gets per turn, so that streams share the load. */
+/**
+ * The most messages that one stream or pull gets before the next has its turn, to spread the load.
+ */
 const maxMessagesPerTurn = 100;
 
 export function createBacklog(parts: BacklogParts): Backlog {
@@ -112,8 +118,8 @@ export function createBacklog(parts: BacklogParts): Backlog {
   };
   const finish = (item: Item) => {
     items.acked(item);
-    // Exactly-once delivery never redelivers an acked message, so the message leaves its ordering
-    // key's batch at once.
+    // With ordering, an acked message is normally kept in case an earlier message of its key is
+    // redelivered. Exactly-once delivery never redelivers an acked message, so drop it at once.
     const over = settings().enableExactlyOnceDelivery
       ? [item, ...queue.dropped(item)]
       : queue.acked(item);
@@ -146,7 +152,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     const taken: Item[] = [];
     let bytes = 0;
     const admit = (item: Item) => {
-      // An idle consumer gets one message even if that message exceeds its byte limit.
+      // A client with no outstanding messages gets one message even if that exceeds its byte limit.
       const alone = room.isIdle && taken.length === 0;
       if (taken.length >= most || (bytes + item.bytes > room.bytes && !alone)) return false;
       taken.push(item);
@@ -279,7 +285,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
     },
     expedite() {
       const abandoned = leases.all().filter(isAbandoned);
-      // Expiring a lease also ends the later leases of its ordering key, so skip ended leases.
+      // Expiring a delivery also ends the later deliveries of its ordering key, so skip those.
       for (const lease of abandoned) if (leases.find(lease.ackId) === lease) fail(lease, 'expired');
       return queue.endWaits() || abandoned.length > 0;
     },

@@ -15,9 +15,9 @@ export type Consumer = {
   /** How many messages of one ordering key the consumer takes at once. */
   readonly keyBatch: number;
   deliver(deliveries: readonly Delivery[]): void;
-  /** Called when a lease of this consumer ends by an ack, a nack or its deadline. */
+  /** Called when a delivery to this receiver ends by an ack, a nack or its ack deadline. */
   settled(bytes: number): void;
-  /** A lease of this consumer has reached its deadline. */
+  /** Called when a delivery to this receiver reaches its ack deadline. */
   expired?(): void;
 };
 
@@ -28,7 +28,9 @@ export type Consumers = {
    */
   attach(consumer: Consumer): () => void;
   isAttached(consumer: Consumer): boolean;
-  /** Schedules a delivery pass. Call it when messages or consumer capacity become available. */
+  /**
+   * Schedules the delivery of ready messages. Call it when messages arrive or a receiver has room.
+   */
   wake(): void;
 };
 
@@ -50,8 +52,8 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
         progress = true;
         consumer.deliver(deliveries);
       }
-      // Rotate which consumer goes first. Rotating after an empty pass too would skip every second
-      // consumer.
+      // Rotate which receiver goes first, but only after a round that delivered something. The
+      // final round is always empty, so rotating then too would skip every second receiver.
       const [first, ...rest] = consumers;
       if (first && progress) consumers = [...rest, first];
     }

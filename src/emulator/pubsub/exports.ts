@@ -42,7 +42,10 @@ export function checkedExports({
   };
 }
 
-/** Clients remove an export by sending an empty config. */
+/**
+ * Validates an export config and returns the form to store. Returns null for an empty config, which
+ * clients send to remove an export.
+ */
 function kept<Config extends object>(
   config: Config | null | undefined,
   check: (config: Config) => void,

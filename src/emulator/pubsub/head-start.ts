@@ -9,27 +9,32 @@ import { receipt } from './receipt.ts';
  * stored and leased at once, so deadlines and inspection are unaffected.
  */
 export type HeadStart = {
-  /** Call it after a publish is applied and before its response is sent. */
+  /**
+   * Holds back deliveries until a publisher has had time to read its response. Call it after the
+   * publish is applied and before the response is sent.
+   */
   give(messages: number, connection: Http2Session | undefined): void;
   /**
-   * Resolves once the responses of all publishes so far have had their head start; undefined if
-   * none is pending. The promises resolve in order.
+   * Resolves once deliveries no longer have to wait for the response of any publish so far;
+   * undefined if nothing is held back. The promises resolve in order.
    */
   over(): Promise<void> | undefined;
 };
 
 /**
- * Waits two turns of the event loop, even under manual time: that is how long a real clock without
- * timers takes to settle.
+ * Waits two turns of the event loop, even under manual time. That is all that `settled` does on a
+ * real clock without timers.
  */
 const twoTurns = realTime().settled;
 
-/** A group of publishes that arrive at about the same time and share one head start. */
+/**
+ * Publishes that arrive at about the same time. Deliveries wait for all their responses together.
+ */
 type Round = { readonly connections: Set<Http2Session>; messages: number };
 
 /**
- * A round with this many messages is bulk load. It does not wait for the publishers to read their
- * responses, which would reduce throughput.
+ * If concurrent publishes total at least this many messages, deliveries do not wait until the
+ * publishers have read their responses, because that would reduce throughput under bulk load.
  */
 const bulkMessageCount = 100;
 
@@ -53,7 +58,7 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
       if (latest === own) latest = undefined;
     });
     latest = own;
-    // Manual time must not advance until subscribers have had time to read the delayed messages.
+    // Manual time must not advance until subscribers have had time to read the held-back messages.
     void time.track(own.then(twoTurns));
     return round;
   };
@@ -68,8 +73,8 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
 }
 
 /**
- * Sends the responses of one stream in order. Each response waits for the head start that was
- * pending when it was added.
+ * Sends the responses of one StreamingPull in order. Each is held back until earlier publishers
+ * have had time to read the responses to their publishes.
  */
 export function createHeldAnswers(headStart: HeadStart, send: (answer: object) => void) {
   const held: object[] = [];

@@ -18,8 +18,8 @@ export type HistoryEvent = {
 export type MessageUsage = { readonly publishes: number; readonly deliveries: number };
 
 /**
- * The most recent events of all messages. It stores only ids and times, so it keeps no acked
- * message in memory.
+ * Records the most recent events of all messages, such as deliveries and acks. Only ids and times
+ * are stored, so no acked message stays in memory.
  */
 export type History = {
   note(kind: Step | FaultKind, messageId: string, resource: string): void;

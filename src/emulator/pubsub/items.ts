@@ -13,13 +13,16 @@ export type Item = {
   failures: number;
   deliveries: number;
   /**
-   * An acked message is kept while the subscription retains acked messages, or while a redelivery
-   * of an earlier message with its ordering key would redeliver it too.
+   * Whether the message was acked. It is still kept if the subscription retains acked messages, or
+   * while a redelivery of an earlier message with its ordering key would redeliver it too.
    */
   acked: boolean;
-  /** The item has been removed from the backlog, and queues skip it. */
+  /** The message has been removed from the backlog, so queues that still hold it skip it. */
   gone: boolean;
-  /** The `redeliver-after-ack` fault has hit this item. It does so at most once. */
+  /**
+   * The injected fault `redeliver-after-ack` has already redelivered this message, and will not
+   * again.
+   */
   replayed: boolean;
   lease: Lease | undefined;
 };
@@ -30,7 +33,9 @@ export type Lease = {
   readonly item: Item;
   readonly consumer: Consumer;
   untilMs: number;
-  /** A fault dropped the ack, so the consumer will not answer this delivery again. */
+  /**
+   * An injected fault dropped the client's ack, so no further answer will come for this delivery.
+   */
   isAckDropped?: true;
 };
 
@@ -42,11 +47,11 @@ export type Items = {
   ): Item;
   failed(item: Item): void;
   acked(item: Item): void;
-  /** Marks an acked item as unacked, for redelivery. */
+  /** Marks an acked message as unacked, for redelivery. */
   revived(item: Item): void;
   /**
-   * Call it once an acked item can no longer be redelivered with its ordering key. Removes the
-   * item, unless the subscription retains acked messages.
+   * Removes an acked message, unless the subscription retains acked messages. Call it once no
+   * redelivery of an earlier message with the same ordering key can bring the message back.
    */
   release(item: Item): void;
   remove(item: Item): void;
@@ -65,7 +70,7 @@ export type ItemsParts = {
   readonly name: string;
   readonly retentionMs: () => number;
   readonly retainsAcked: () => boolean;
-  /** Called when an item's retention period ends. */
+  /** Called when a message's retention period ends. */
   readonly expire: (item: Item) => void;
 };
 
@@ -75,7 +80,7 @@ type Saved = {
   readonly acked: boolean;
 };
 
-/** Starts with the messages stored in the journal. */
+/** Creates a subscription's message store, and loads any messages saved in the data folder. */
 export function createItems({
   time,
   journal,
@@ -86,7 +91,7 @@ export function createItems({
 }: ItemsParts): Items {
   const kind = `pubsub/messages of ${name}`;
   const items = churnMap<number, Item>();
-  /** Acked items that are kept only for seeks. */
+  /** Acked messages that are kept only for seeks. */
   const retained = new Set<Item>();
   let serials = 0;
   let size = 0;
@@ -103,7 +108,7 @@ export function createItems({
   };
 
   const expiresAtMsOf = ({ message }: Item) => msOf(message.publishTime) + retentionMs();
-  /** One timer serves all items, because they expire in publish order. */
+  /** One timer serves all messages, because they expire in publish order. */
   const arm = () => {
     const [oldest] = items.values();
     cancelSweep = oldest && time.at(expiresAtMsOf(oldest), sweep);
@@ -168,8 +173,8 @@ export function createItems({
     acked(item) {
       item.acked = true;
       size -= 1;
-      // After a restart, delivery resumes at the first unacked message and redelivers no acked
-      // message. An acked message is therefore persisted only if it is retained.
+      // Keep an acked message on disk only if the subscription retains acked messages. Ordering
+      // does not need it there, because no acked message is redelivered after a restart.
       if (retainsAcked()) persist(item);
       else forget(item);
     },

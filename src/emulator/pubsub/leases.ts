@@ -15,8 +15,8 @@ export type Leases = {
 type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
 
 /**
- * Leases with the same deadline share a timer, because a batch is delivered within one ms and its
- * deadlines are rarely reached.
+ * Tracks outstanding deliveries and their ack deadlines. Deliveries with the same deadline share a
+ * timer, because a batch is delivered within one ms and its deadlines are rarely reached.
  */
 export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
   const byAckId = churnMap<string, Lease>();
@@ -25,7 +25,7 @@ export function createLeases(time: Time, expired: (lease: Lease) => void): Lease
   const expireLeasesAt = (untilMs: number) => {
     const due = leasesByDeadline.get(untilMs);
     leasesByDeadline.delete(untilMs);
-    // Expiring a lease may end other leases of its ordering key, so skip ended leases.
+    // Expiring a delivery may end other deliveries of its ordering key, so skip those.
     if (due) for (const lease of due.leases) if (byAckId.get(lease.ackId) === lease) expired(lease);
   };
   const schedule = (lease: Lease) => {

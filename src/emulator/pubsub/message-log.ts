@@ -10,7 +10,7 @@ export type MessageLog = {
   all(): readonly PubsubMessage[];
 };
 
-/** Starts with the owner's messages stored in the journal. */
+/** Creates the message log of a topic or snapshot, and loads its messages from the data folder. */
 export function createMessageLog(journal: Journal, owner: string): MessageLog {
   const kind = `pubsub/log of ${owner}`;
   const messages = readyQueue<PubsubMessage>();
@@ -18,8 +18,8 @@ export function createMessageLog(journal: Journal, owner: string): MessageLog {
   return {
     add(message) {
       messages.push(message);
-      // As strings, message ids sort in publish order. That includes the shorter ids of earlier
-      // versions, which start with 10.
+      // Saved records are loaded in key order, and message ids sort in publish order even as
+      // strings. That includes the shorter ids of earlier versions, which start with 10.
       journal.put(kind, message.messageId, message);
     },
     dropUntil(atMs) {

@@ -9,18 +9,18 @@ import type { Item } from './items.ts';
 export type OrderedKey = {
   add(item: Item): void;
   /**
-   * Offers messages in order until `admit` rejects one, and returns the batch size. Offers nothing
-   * while a batch is outstanding or the key is paused.
+   * Starts the key's next batch: passes its messages in order to `admit` until that rejects one,
+   * and returns the batch size. Takes nothing while a batch is outstanding or the key is paused.
    */
   takeBatch(most: number, admit: (item: Item) => boolean): number;
-  /** Call it after an ack. If the whole batch is acked, ends the batch and returns its items. */
+  /** Call it after an ack. If the whole batch is acked, ends the batch and returns its messages. */
   endBatch(): readonly Item[];
   /**
-   * Removes an item permanently, such as a dead letter. Returns the batch's items if that completes
-   * the batch.
+   * Removes a message permanently, for example a dead letter. If the rest of its batch is already
+   * acked, ends the batch and returns those messages.
    */
   dropped(item: Item): readonly Item[];
-  /** Requeues the item and all later items of its batch, and returns them. */
+  /** Requeues a message and all later messages of its batch, and returns them. */
   failed(item: Item): readonly Item[];
   /** Pauses delivery for the key. Each `wait` needs its own `resume`. */
   wait(): void;
@@ -31,9 +31,9 @@ export type OrderedKey = {
 
 export function orderedKey(): OrderedKey {
   const unseen = readyQueue<Item>(({ gone }) => gone);
-  /** Items to redeliver, which go before the `unseen` items. */
+  /** Messages to redeliver, which go before the messages that were never delivered. */
   let returned: readonly Item[] = [];
-  /** The outstanding batch, in order. Acked items stay in it until all its items are acked. */
+  /** The outstanding batch, in order. Acked messages stay in it until the whole batch is acked. */
   let batch: Item[] = [];
   let waits = 0;
 

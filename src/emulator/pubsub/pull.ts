@@ -48,7 +48,8 @@ export function pull(
     calls.add(call);
     const detach = backlog.attach(consumer);
     const cancelWait = waitMs > 0 ? time.after(waitMs, nothing) : () => {};
-    // Available messages are delivered in an earlier microtask, so they win over this one.
+    // A pull that must not wait returns empty in a microtask. Messages that are already available
+    // are delivered in an earlier microtask, so the pull still gets them.
     if (waitMs === 0) queueMicrotask(nothing);
     cancelled.addEventListener('abort', nothing, { once: true });
   });

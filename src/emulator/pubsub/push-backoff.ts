@@ -1,11 +1,12 @@
 /**
- * Production's push back-off (`docs/internals/facts.md` A.9): a pause between any two pushes of a
- * subscription. Google documents the range and two examples. The curve through them is our model.
+ * Pub/Sub's push back-off (`docs/internals/facts.md` A.9): a pause between any two pushes of a
+ * subscription, which grows with the share of nacks. Google documents only the range and two
+ * examples, so the emulator interpolates between them.
  */
 export type Backoff = {
   /** A moving average of the responses, in which a nack is 1 and an ack is 0. */
   readonly nackShare: number;
-  /** When the pause began: at the last push or nack. */
+  /** When the pause between pushes began: at the last push or nack. */
   readonly sinceMs: number;
 };
 
@@ -13,12 +14,15 @@ export const noBackoff: Backoff = { nackShare: 0, sinceMs: 0 };
 
 /** The weight of the latest response in `nackShare`. */
 const weight = 0.05;
-/** Once the pause is over, `nackShare` halves in this time until the next push. */
+/** The half-life of the average share of nacks, from the end of a pause until the next push. */
 const halfLifeMs = 10_000;
 
 type Point = { readonly nackShare: number; readonly pauseMs: number };
 
-/** The pause grows exponentially from each point to the next. */
+/**
+ * Three points on the curve from the share of nacks to the pause between pushes. The pause grows
+ * exponentially from each point to the next.
+ */
 const start: Point = { nackShare: 0.1, pauseMs: 100 };
 const oneInFive: Point = { nackShare: 0.2, pauseMs: 500 };
 const all: Point = { nackShare: 1, pauseMs: 60_000 };

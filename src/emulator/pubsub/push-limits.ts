@@ -18,7 +18,7 @@ export function createPushLimits() {
       limits.set(subscription, limit);
       changed();
     },
-    /** Stops holding the subscriptions that have no limit of their own. */
+    /** Allows unlimited pushes for the subscriptions that have no limit of their own. */
     releaseOthers(): void {
       ofOthers = Number.POSITIVE_INFINITY;
       changed();

@@ -13,7 +13,7 @@ export type PushPace = {
   stop(): void;
 };
 
-/** The number of concurrent pushes. Each ack adds one, and each nack halves it. */
+/** The initial limit of concurrent pushes, and its range. An ack adds one, and a nack halves it. */
 const window = { start: 100, least: 50, most: 1_000 } as const;
 
 const nacksBeforePause = 10;

@@ -7,7 +7,10 @@ export const firstWindow = 3;
 const linearFrom = 3_000;
 const promptMs = 1_000;
 
-/** A full window of acks doubles a small window, and adds one to a large one. */
+/**
+ * The new limit of concurrent pushes after an ack. Below `linearFrom`, each ack adds one. Above it,
+ * the limit grows by one per that many acks, and a slow ack resets it to `linearFrom`.
+ */
 export function windowAfterAck(window: number, latencyMs: number): number {
   if (window < linearFrom) return window + 1;
   return latencyMs > promptMs ? linearFrom : window + 1 / Math.floor(window);

@@ -8,24 +8,24 @@ import { type OrderedKey, orderedKey } from './ordered-key.ts';
  * each ordering key.
  */
 export type Queue = {
-  /**
-   * Appends an item to its queue. `delayMs` delays the item, and with it the item's whole ordering
-   * key.
-   */
+  /** Appends a message to its queue. `delayMs` delays the message and its whole ordering key. */
   push(item: Item, delayMs?: number): void;
   /**
-   * Offers the deliverable items in order, one batch per ordering key, until `admit` rejects an
-   * item.
+   * Passes the deliverable messages in order to `admit`, one batch per ordering key, until `admit`
+   * rejects a message.
    */
   offer(keyBatch: number, admit: (item: Item) => boolean): void;
-  /** Records an ack. Returns the acked items that can no longer be redelivered with their key. */
+  /**
+   * Records an ack. Returns the acked messages that can now be deleted, because no redelivery of an
+   * earlier message with their ordering key can bring them back.
+   */
   acked(item: Item): readonly Item[];
-  /** Removes an item permanently. The result is the same as for `acked`. */
+  /** Removes a message permanently. Returns the acked messages that can now be deleted. */
   dropped(item: Item): readonly Item[];
   /**
-   * Requeues a delivered item for redelivery after `delayMs`, together with the later outstanding
-   * items of its ordering key. `back` lists the requeued items, and `over` the acked items of a
-   * batch that this completes.
+   * Requeues a delivered message for redelivery after `delayMs`, together with the later
+   * outstanding messages of its ordering key. `back` lists the requeued messages, and `over` the
+   * earlier, acked messages of the same batch that can now be deleted.
    */
   returned(
     item: Item,
@@ -33,7 +33,10 @@ export type Queue = {
   ): { readonly back: readonly Item[]; readonly over: readonly Item[] };
   /** Whether a message may go out now. */
   hasReady(): boolean;
-  /** Ends every wait now. @returns whether there was one */
+  /**
+   * Ends all redelivery back-offs and injected delays now.
+   * @returns whether there were any
+   */
   endWaits(): boolean;
   clear(): void;
 };
@@ -41,7 +44,7 @@ export type Queue = {
 export type QueueParts = {
   readonly time: Time;
   readonly isOrdered: boolean;
-  /** Called when a delay ends. */
+  /** Called when the back-off or injected delay of a message ends. */
   readonly wake: () => void;
 };
 
@@ -72,7 +75,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
     key.wait();
     later(delayMs, () => {
       key.resume();
-      // If the key ran empty during the delay, the map may now hold a new object for that name.
+      // If the ordering key ran out of messages during the delay, a new object may have replaced
+      // it.
       if (keys.get(name) === key) updateReadiness(name, key);
     });
   };
@@ -96,7 +100,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
         const key = keys.get(name);
         const taken = key?.takeBatch(keyBatch, admit);
         if (key) updateReadiness(name, key);
-        // If the key is still ready, the consumer is full. Otherwise its messages have expired.
+        // Nothing was taken. If the ordering key still has messages ready, the receiver is full, so
+        // stop. Otherwise the key's messages have expired, so try the next key.
         if (taken === 0 && readyKeys.has(name)) break;
       }
       for (let next = ready.peek(); next && admit(next); next = ready.peek()) ready.take();
@@ -113,8 +118,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       const name = nameOf(item);
       const key = keys.get(name);
       if (!key) {
-        // `peek` frees removed items at the front. Without a consumer, expired messages would pile
-        // up there.
+        // `peek` frees removed messages at the front of the queue. While nothing pulls, expired
+        // messages would otherwise pile up there.
         ready.peek();
         return [];
       }

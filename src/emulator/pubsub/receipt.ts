@@ -4,7 +4,8 @@ import { realTime } from '../core/time.ts';
 const systemTime = realTime();
 
 /**
- * Limits the wait, so that a client that is blocked or paused in a debugger does not delay others.
+ * How long to wait for a client's reply to a PING. A client that is blocked or paused in a debugger
+ * must not delay others.
  */
 const pingTimeoutMs = 100;
 

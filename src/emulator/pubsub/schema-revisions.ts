@@ -13,9 +13,12 @@ export type Revision = Definition & {
 
 export type Schema = {
   readonly name: string;
-  /** Newest first. */
+  /** The schema's revisions, newest first. */
   readonly revisions: readonly Revision[];
-  /** Oldest first, including deleted revisions, which may still bound a topic's revision range. */
+  /**
+   * All revision ids, oldest first. Includes deleted revisions, because a topic may still name one
+   * as the first or last revision that it accepts.
+   */
   readonly ids: readonly string[];
 };
 
@@ -51,7 +54,10 @@ export function withoutRevision(schema: Schema, revision: Revision): Schema {
   return { ...schema, revisions: schema.revisions.filter((one) => one !== revision) };
 }
 
-/** Newest first; an empty id leaves that end of the range open. */
+/**
+ * The revisions from `first` to `last`, newest first. An empty id leaves that end of the range
+ * open.
+ */
 export function revisionsBetween(
   { revisions, ids }: Schema,
   first: string,

@@ -12,7 +12,7 @@ export type Schemas = {
   delete(name: string): void;
 };
 
-/** Starts with the schemas stored in the journal. */
+/** Creates the schema store, and loads any schemas saved in the data folder. */
 export function createSchemas(journal: Journal, policies: Policies): Schemas {
   const kind = 'pubsub/schemas';
   const schemas = new Map(journal.load<Schema>(kind));

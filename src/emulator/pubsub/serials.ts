@@ -27,7 +27,8 @@ export function createSerials(journal: Journal): Serials {
   const counts: Counts = saved?.[1] ?? { starts: 0, messages: 0 };
   counts.messages = Math.max(counts.messages, firstMessageId());
   let acks = 0;
-  // Ack ids include the number of starts, so that ids from before a restart match no new lease.
+  // Count this start of the emulator. Ack ids include the count, so that an ack id from before a
+  // restart matches no new delivery.
   counts.starts += 1;
   journal.put(kind, 'counts', counts);
   return {

@@ -35,7 +35,9 @@ export type SubscriptionPulls = {
   readonly backlog: number;
   /** Streams, and pulls that wait for messages. */
   readonly openPulls: number;
-  /** Real time since a pull was open, also under manual time; 0 while one is. */
+  /**
+   * How long no pull has been open, in real time even under manual time; 0 while a pull is open.
+   */
   readonly unpulledMs: number;
 };
 

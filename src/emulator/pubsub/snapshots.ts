@@ -51,7 +51,7 @@ type Snapshot = {
 const hourMs = 3_600_000;
 const longestMs = 7 * 24 * hourMs;
 
-/** Starts with the snapshots stored in the journal. */
+/** Creates the snapshot store, and loads any snapshots saved in the data folder. */
 export function createSnapshots(time: Time, journal: Journal, policies: Policies): Snapshots {
   const kind = 'pubsub/snapshots';
   const snapshots = new Map<string, Snapshot>();

@@ -39,7 +39,7 @@ export type StateParts = CallParts & {
   readonly pushLimits?: PushLimits | undefined;
 };
 
-/** Starts with the state stored in the journal. */
+/** Creates the Pub/Sub state, and loads whatever was saved in the data folder. */
 export function createState(parts: StateParts): PubsubState {
   const { time, journal } = parts;
   const kind = 'pubsub/subscriptions';

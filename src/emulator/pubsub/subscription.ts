@@ -35,8 +35,8 @@ export type Subscription = Source & {
   offer(topic: string, message: PubsubMessage): void;
   change(settings: SubscriptionSettings): void;
   /**
-   * Seeks (`docs/internals/facts.md` A.5). Among the retained messages and `more`, those that pass
-   * the subscription's filter and `isWanted` become unacked.
+   * Seeks the subscription (`docs/internals/facts.md` A.5). `more` adds the messages that a topic
+   * or snapshot has retained. Messages that pass the filter and `isWanted` become unacked.
    */
   seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
   /** @throws FAILED_PRECONDITION if the subscription is detached */
@@ -64,7 +64,7 @@ export type SubscriptionParts = {
   readonly expired: (subscription: string) => void;
 };
 
-/** Starts with the subscription's messages stored in the journal. */
+/** Creates a subscription, and loads any of its messages that were saved in the data folder. */
 export function createSubscription(
   initial: SubscriptionSettings,
   parts: SubscriptionParts,

@@ -48,7 +48,7 @@ export type TopicsParts = {
 
 type Topic = { readonly settings: TopicSettings; readonly log: MessageLog };
 
-/** Starts with the topics stored in the journal. */
+/** Creates the topic store, and loads any topics saved in the data folder. */
 export function createTopics({
   time,
   journal,

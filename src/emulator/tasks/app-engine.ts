@@ -12,21 +12,25 @@ export type AppEngineScope = {
    */
   readonly service?: string;
   /**
-   * A standby process gets only tasks of its own service: retries, and tasks that no other process
-   * takes.
+   * If true, the process is a fallback. It gets only tasks of its own App Engine service, and of
+   * those only retries and the tasks that no other process takes.
    */
   readonly standby?: boolean;
   /** Identifies the process's database. Only processes with the same value share retries. */
   readonly database?: string | undefined;
 };
 
-/** `lastTimeout` orders the processes by their last unanswered dispatch. It is 0 after an answer. */
+/**
+ * A process that has registered for App Engine tasks. `lastTimeout` is 0 if its last task got a
+ * response. Otherwise it is a counter value, which is higher for a more recent timeout.
+ */
 type Registration = AppEngineScope & { lastTimeout: number };
 
 /**
- * Where App Engine tasks go: to the app that the emulator was started with, or else to the process
- * that registered last for their queue, preferably one of their service. Processes with the same
- * database take turns at a task's retries, so that one failing process cannot hold the task up.
+ * Chooses the URL that receives an App Engine task: the URL that the emulator was started with, or
+ * else the process that registered last for the task's queue, preferably for the task's service.
+ * Processes with the same database take turns at a task's retries, so that one failing process
+ * cannot hold the task up.
  */
 export function createAppEngine(given: string | undefined) {
   const served = new Map<string, Registration>();
@@ -49,7 +53,10 @@ export function createAppEngine(given: string | undefined) {
       served.delete(url);
       served.set(url, { ...scope, lastTimeout: 0 });
     },
-    /** Forgets a process that has died, and avoids a frozen process while there is another. */
+    /**
+     * Records the result of a task sent to a process. A process that refuses the connection is
+     * forgotten, and one that timed out is avoided while there is another.
+     */
     noteOutcome(url: string, outcome: DispatchResult): void {
       const registration = served.get(url);
       if (!registration) return;
@@ -62,7 +69,10 @@ export function createAppEngine(given: string | undefined) {
   };
 }
 
-/** The processes that answer, or else the process whose timeout is the oldest. */
+/**
+ * The processes whose last task did not time out or, if there is none, the one that timed out
+ * first.
+ */
 function mostResponsive(processes: readonly [url: string, Registration][]) {
   const oldest = Math.min(...processes.map(([, { lastTimeout }]) => lastTimeout));
   return processes.filter(([, { lastTimeout }]) => lastTimeout === oldest);

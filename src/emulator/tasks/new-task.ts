@@ -63,7 +63,7 @@ export function createTask(
   const name = `${queue.name}/tasks/${id}`;
   return {
     name,
-    // A slice of the name shares its memory, whereas `id` would keep a second string alive.
+    // In V8, a slice shares the memory of `name`, whereas `id` would keep a second string alive.
     id: name.slice(-id.length),
     target: checkTarget(request, queue, queueRouting),
     createdAtMs: nowMs,

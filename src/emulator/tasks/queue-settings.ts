@@ -64,8 +64,8 @@ export function resolveSettings(request: QueueRequest): QueueSettings {
     appEngineRoutingOverride: request.appEngineRoutingOverride,
     rateLimits: {
       maxDispatchesPerSecond: perSecond,
-      // The service picks the burst size, and documents only 100 at 500 per second. Other rates are
-      // scaled in proportion, so a slow queue has no burst.
+      // Cloud Tasks picks the burst size, and documents only that it is 100 at 500 tasks per
+      // second. The emulator scales that in proportion to the rate, so a slow queue has no burst.
       maxBurstSize: Math.max(Math.ceil(perSecond / 5), 1),
       maxConcurrentDispatches: rateLimits?.maxConcurrentDispatches || 1000,
     },

@@ -178,8 +178,8 @@ export function createQueue(queueName: QueueName, state: QueueState, parts: Queu
       schedule(task, task.dueAtMs);
     },
     /**
-     * Restores a task from the journal. A task that was being dispatched at shutdown is due again,
-     * because the outcome of that attempt is unknown.
+     * Restores a task from the data folder. A task that was being dispatched at shutdown is due
+     * again, because the outcome of that attempt is unknown.
      */
     restore(task: Task): void {
       tasks.set(task.id, task);

@@ -18,7 +18,10 @@ export type Queues = ReturnType<typeof createQueues>;
 /** The name of a deleted queue stays taken this long. */
 const queueTombstoneMs = 7 * 86_400_000;
 
-/** All queues, restored from the journal, and the tombstones of deleted queues and tasks. */
+/**
+ * Holds all queues, loaded from the data folder, and the names of recently deleted queues and
+ * tasks, which cannot be reused yet.
+ */
 export function createQueues({
   tombstoneMs,
   ...parts

@@ -2,9 +2,9 @@ export type Rate = { readonly perSecond: number; readonly burst: number };
 export type Bucket = { readonly tokens: number; readonly filledAtMs: number };
 
 /**
- * The fraction of a token that may be missing because of floating-point rounding. Even at 500
- * tokens per second, this fraction takes longer to refill than the resolution of current timestamps
- * (0.25 µs). A shorter wait would end at the instant at which it began.
+ * A token counts as available if at most this fraction is missing, to allow for floating-point
+ * rounding. At 500 tokens per second, a much smaller fraction would refill in less than the
+ * resolution of timestamps (0.25 µs), so a wait for it would end without the clock having moved.
  */
 const roundingError = 2e-4;
 

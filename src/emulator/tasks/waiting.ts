@@ -24,7 +24,8 @@ export function createWaiting(time: Time, ready: (task: Task) => void): Waiting 
     armed = { dueAtMs, cancel: time.at(dueAtMs, fire) };
   };
   /**
-   * Releases one task per firing. The next task gets a new timer, even if it has the same due time.
+   * Handles one due task each time the timer fires. The next task gets a new timer, even if it has
+   * the same due time.
    */
   const fire = () => {
     armed = undefined;

@@ -1,7 +1,10 @@
 import { afterTurns } from '../core/time.ts';
 
 export type Batches = {
-  /** Runs a handler after all earlier handlers: immediately, unless the current batch is full. */
+  /**
+   * Runs a call's handler after all earlier handlers. Calls are handled in batches, so the handler
+   * runs immediately unless the current batch is full.
+   */
   run(handle: () => void): void;
   /** Drops the waiting handlers. */
   close(): void;
@@ -29,8 +32,8 @@ export function createBatches(): Batches {
    */
   const releaseOne = () => afterTurns(1, () => waiting.shift()?.());
   const next = (): void => {
-    // A long queue uses larger batches, because each batch costs socket writes and, with a data
-    // folder, a commit.
+    // With many calls waiting, use larger batches, because each batch costs socket writes and, with
+    // a data folder, a SQLite commit.
     handled = Math.min(waiting.length, Math.max(minBatchSize, waiting.length >> 2));
     if (handled > 0) afterTurns(turnsPerResponse, next);
     for (let count = 0; count < handled; count++) releaseOne();

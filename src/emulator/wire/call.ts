@@ -145,7 +145,7 @@ export class WireCall extends EventEmitter {
   }
 
   #handle(): void {
-    // The call may have been cancelled while it waited for its batch.
+    // The call may have been cancelled while it waited for its turn to be handled.
     if (this.#ending || !this.#isOpen) return;
     try {
       this.#method.handle(this, (error, response) => {

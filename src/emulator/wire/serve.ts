@@ -16,8 +16,8 @@ export type GrpcServer = {
 const ignore = () => {};
 
 /**
- * Google's limit of open calls on one connection; a client's further calls wait. Pub/Sub's client
- * takes five for each subscription.
+ * Google's limit of open calls on one connection; a client's further calls wait. The Pub/Sub client
+ * opens five streams for each subscription.
  */
 const pubsubSettings = { maxConcurrentStreams: 100 };
 
