@@ -46,7 +46,8 @@ interface Selection {
   readonly orders: readonly OutOfOrder[];
 }
 
-interface Change {
+/** What the command line asks for. */
+interface ChangeRequest {
   readonly verb: DeadLetterAction;
   readonly choice: Choice;
   readonly limit: number;
@@ -57,7 +58,7 @@ interface Change {
 async function readSelection(
   deadLetters: Operator['deadLetters'],
   search: DeadLetterSearch,
-  { verb, choice, limit, id }: Change,
+  { verb, choice, limit, id }: ChangeRequest,
 ): Promise<Selection> {
   const of = await targetOf(search, choice);
   const isListed = verb === 'discard' && id === undefined;

@@ -87,9 +87,9 @@ export async function readHistories(
     if (!entry && !delay && seen.length === 0) continue;
     const here = { place, entry, delay: delay && (await search.reading.withQueue(delay)), letters };
     for (const ofConsumer of seen.length > 0 ? seen : [noConsumer]) {
-      const open = openPositionOf(place, ofConsumer);
-      if (open && histories.length > 0 && affordable(search, headReads) === 0)
-        unchecked.add(open.consumer);
+      const waiting = waitingStreamOf(place, ofConsumer);
+      if (waiting && histories.length > 0 && affordable(search, headReads) === 0)
+        unchecked.add(waiting.consumer);
       if (ofConsumer.consumer !== undefined && unchecked.has(ofConsumer.consumer)) continue;
       histories.push(await readHistory(parts, here, ofConsumer));
     }
@@ -103,8 +103,8 @@ const isAt = (place: SequenceRef | undefined, other: SequenceRef | null | undefi
   placeKey(other) === placeKey(place);
 
 /**
- * Each consumer's record and position. A consumer whose record of a replay is too costly to read is
- * added to `unchecked`.
+ * Each consumer's record and position. If the remaining reads do not suffice for a consumer's
+ * record of a replay, that consumer is added to `unchecked`.
  */
 async function readConsumerRows(
   { search, rows }: HistoryParts,
@@ -148,8 +148,8 @@ function withDeadLetterConsumers(
   return seen;
 }
 
-/** The stream's name at the consumer, if the message is not done and the cursor is still before it. */
-function openPositionOf(
+/** The consumer's stream that still waits for the message; `undefined` once it is done or passed. */
+function waitingStreamOf(
   place: SequenceRef | undefined,
   { consumer, record, cursor, orderedAs }: ConsumerRows,
 ): { readonly consumer: string; readonly stream: string } | undefined {
@@ -170,7 +170,7 @@ async function readLetter(
     letters.filter((one) => one.consumer === (consumer ?? '') || one.consumer === ''),
   );
   const isUndecided = consumer !== undefined && place && record?.record.state !== 'done';
-  const mayHaveOtherKey = !byKey && isUndecided && !openPositionOf(place, ofConsumer);
+  const mayHaveOtherKey = !byKey && isUndecided && !waitingStreamOf(place, ofConsumer);
   const { letter = byKey, notChecked } = mayHaveOtherKey
     ? await searchDeadLetter(search.reading, consumer, place, affordable(search, 2))
     : {};
@@ -185,8 +185,8 @@ async function readHistory(
   const { reading } = search;
   const { place, entry, delay } = here;
   const { consumer, record, cursor, parked, orderedAs } = ofConsumer;
-  const open = openPositionOf(place, ofConsumer);
-  const head = open && (await readHead(reading, open).catch(unlessUnreadable));
+  const waiting = waitingStreamOf(place, ofConsumer);
+  const head = waiting && (await readHead(reading, waiting).catch(unlessUnreadable));
   const { letter, notChecked } = await readLetter(search, here, ofConsumer);
   const orderingQueue = record && (await readOrderingQueue(reading, record.consumer, record));
   const found = { place, entry, delay, cursor, parked };

@@ -383,7 +383,7 @@ interface DelayQueues {
 }
 
 /** Where delayed messages wait, and which service releases them. */
-function delaysOf(sources: ConfigSources, { named: queues, used, hasQueue }: DelayQueues) {
+function delaysOf(sources: ConfigSources, { named, used, hasQueue }: DelayQueues) {
   const { preset, settings, environment, overrides, emulation, isPostgres } = sources;
   const { emulators, isEmulated, takesShortcuts } = emulation;
   const { GOOGLE_CLOUD_PROJECT: projectId, FINAL_TOPIC } = settings;
@@ -393,7 +393,7 @@ function delaysOf(sources: ConfigSources, { named: queues, used, hasQueue }: Del
   return {
     queues: used,
     /** The queues set by a variable or an option. */
-    namedQueues: queues,
+    namedQueues: named,
     /** Whether it can create Cloud Tasks for its own messages. */
     hasQueue,
     /** Whether a delayed message waits in the database, for a timer or a tick. */
@@ -418,7 +418,7 @@ function delaysOf(sources: ConfigSources, { named: queues, used, hasQueue }: Del
      */
     mayCreateTasks:
       !emulation.lacksTasksEmulator &&
-      (queues.length > 0 ||
+      (named.length > 0 ||
         !preset.hasTimers ||
         (Boolean(emulators.tasks) && !emulation.isProduction)),
     /**

@@ -155,7 +155,7 @@ export async function openSubscriptionConsumer<Transaction>(
     },
     membership: streamRules?.receives?.membership,
     replayReports: replayProgress.source,
-    slotLimits: {
+    healthLimits: {
       slots: config.batch?.concurrency ?? concurrency,
       slowMs: leaseMs,
       hungMs: config.timeoutMs ?? maxExtensionMs,

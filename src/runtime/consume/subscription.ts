@@ -181,7 +181,7 @@ export interface SubscriptionConsumer {
   // Health
 
   /** When the health check calls the handlers slow or hung. */
-  readonly slotLimits: HealthLimits;
+  readonly healthLimits: HealthLimits;
   /** What deduplication would have stopped; `undefined` outside shadow mode. */
   shadowCounts(): ShadowCounts | undefined;
 }

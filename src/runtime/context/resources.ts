@@ -233,7 +233,7 @@ export function createResources(
   const safeSettingsFor = (topic: string) =>
     safeSubscription(fullTopicName(topic, projectId) === deadLetters);
 
-  const warnOfMissingPush = (
+  const warnOfMissingSubscription = (
     name: string,
     of: string | undefined,
     { suggested }: ForPush,
@@ -248,8 +248,12 @@ export function createResources(
     );
   };
 
-  /** @returns `KnownSubscription.absentMs` @throws NOT_FOUND if this runtime may create nothing */
-  const createMissing = async (
+  /**
+   * Creates a missing subscription, and its topic.
+   * @returns the result of `readClock` just before the creation; 0 if another process was first
+   * @throws NOT_FOUND if this runtime may create nothing
+   */
+  const provideSubscription = async (
     name: string,
     of: string | undefined,
     readClock: (() => Promise<number>) | undefined,
@@ -384,11 +388,11 @@ export function createResources(
         : lookUps.optional(`subscription ${name}`, metadataOf(name)));
       if (found === 'unavailable') return found;
       if (found === 'missing' && forPush && !wouldCreate) {
-        warnOfMissingPush(name, of, forPush);
+        warnOfMissingSubscription(name, of, forPush);
         return undefined;
       }
       if (found === 'missing') {
-        absentMs = await createMissing(name, of, readClock, forPush);
+        absentMs = await provideSubscription(name, of, readClock, forPush);
         found = await readSubscription(name);
       }
       if (found === 'denied') warnOfDeniedRead(name, forPush);

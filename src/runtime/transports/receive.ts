@@ -387,7 +387,7 @@ export async function receive<Transaction>(
         return found || noSweep;
       },
     }),
-    controls: controls.of(transport, first.slotLimits, () => current.shadowCounts()),
+    controls: controls.of(transport, first.healthLimits, () => current.shadowCounts()),
     // Protection: a receiver schedules a wake-up when it is offered a retry.
     offerRetry: () => wakes.orNextTick(wakes.at(0)),
     wakeNow: wakes.now,

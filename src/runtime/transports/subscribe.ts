@@ -111,7 +111,7 @@ export async function subscribe<Transaction>(
   let incompatible: ReturnType<SharedPull['fault']>;
   const ownControls = controls.of(
     { ...pull, fault: () => incompatible ?? pull.fault() },
-    consuming.slotLimits,
+    consuming.healthLimits,
     () => consuming.shadowCounts(),
   );
   const stopWatch = isUnread

@@ -390,7 +390,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
   };
 }
 
-/** How a handler call is about to run. `isSingle`: the call has one message, and is no batch. */
+/** How a handler call is about to run. `isSingle`: the call has one message, and is not a batch. */
 interface CallMode {
   readonly isIsolated: boolean;
   readonly isSuspect: boolean;

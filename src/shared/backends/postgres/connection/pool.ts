@@ -311,6 +311,7 @@ export function poolDriver(
       // After a failover this connection may lead to a read-only server for as long as it is in
       // use. A new one finds the primary.
       if (isOutage(sqlStateOf(error))) onError(error);
+      // `onError` has set `loss` if the error was an outage.
       throw phase === 'begin' || (phase === 'commit' && loss) ? postgresStoreError(error) : error;
     } finally {
       release();
