@@ -3,7 +3,8 @@ import { connect } from 'pubsub-toolkit';
 
 const ptk = await connect();
 const ship = (message) => console.log('shipped', message.key, message.data.length);
-const shipping = await ptk.receive('shipping', ship, { topic: 'orders', closeTimeoutMs: 5_000 });
+const options = { topic: 'orders', retry: {}, closeTimeoutMs: 5_000 };
+const shipping = await ptk.receive('shipping', ship, options);
 
 const app = Fastify();
 // `onRequest` runs before Fastify reads the body, so the route's own handler is never called.

@@ -11,10 +11,11 @@ const ship = (message, { transaction }) =>
 // `firebase deploy` also loads this file locally, but skips `onInit`.
 onInit(async () => {
   ptk = await connect();
-  shipping = await ptk.receive('shipping', ship, { transaction: true, token: 'platform' });
+  const options = { transaction: true, retry: {}, token: 'platform' };
+  shipping = await ptk.receive('shipping', ship, options);
 });
 
-// Without `retry: true`, Firebase drops nacked messages.
+// Without its own option `retry: true`, Firebase drops nacked messages.
 export const onOrder = onMessagePublished({ topic: 'orders', retry: true }, (event) =>
   shipping.event(event),
 );

@@ -5,9 +5,8 @@ import { postgres } from 'pubsub-toolkit/postgres';
 const db = new PGlite();
 await db.exec('CREATE TABLE orders (id text, total int CHECK (total > 0))');
 const ptk = await connect({ projectId: 'shop', emulator: true, database: postgres(db) });
-await ptk.subscribe('billing', (message) => console.log(message.key, message.json()), {
-  topic: 'orders',
-});
+const bill = (message) => console.log(message.key, message.json());
+await ptk.subscribe('billing', bill, { topic: 'orders', retry: {} });
 
 const placeOrder = (id, total) =>
   ptk.transaction(async (transaction) => {

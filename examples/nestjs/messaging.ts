@@ -18,7 +18,8 @@ export class Messaging implements OnApplicationShutdown {
   }
 
   static async open() {
-    const pool = new Pool({ connectionString: process.env.DATABASE_URL, max: 5 });
+    const connectionString = process.env.DATABASE_URL;
+    const pool = new Pool({ connectionString, max: 5, query_timeout: 30_000 });
     // Without a listener, a lost connection crashes the process.
     pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
     return new Messaging(await connect({ database: postgres(pool) }), pool);

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nonEmpty, ourFiles, textOf } from './source.ts';
+import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
 
 const ownEmulator = 'a test that starts its own emulator and sets its own number of messages';
 const printed = 'test/examples/guide-programs.release.test.ts compares its output with its guide';
@@ -56,4 +56,77 @@ test('every example of the documentation is in examples/', () => {
     .flatMap((path) => [...textOf(path).matchAll(/^<!-- example: (\S+) -->$/gm)])
     .map(([, path = '']) => path);
   expect(nonEmpty(shown).filter((path) => !path.startsWith('examples/'))).toEqual([]);
+});
+
+/** Whether these options have `retry`, directly or through a variable of the same program. */
+function hasRetry(options: SyntaxNode | undefined, program: readonly SyntaxNode[]): boolean {
+  switch (options?.type) {
+    case 'ObjectExpression':
+      return (options.properties as SyntaxNode[]).some(
+        ({ key, argument }) => nameOf(key) === 'retry' || hasRetry(argument as SyntaxNode, program),
+      );
+    case 'TSAsExpression':
+      return hasRetry(options.expression as SyntaxNode, program);
+    case 'Identifier':
+      return program.some(
+        ({ type, id, init }) =>
+          type === 'VariableDeclarator' &&
+          nameOf(id) === options.name &&
+          hasRetry(init as SyntaxNode, program),
+      );
+    default:
+      return false;
+  }
+}
+
+/** The advice of the guides that a program does not follow. */
+function ignoredAdvice(code: string): readonly string[] {
+  // A snippet without these words need not be a complete program.
+  if (!/\.(subscribe|receive)\b|Pool\(/.test(code)) return [];
+  const program = nodesOf(code);
+  const hasListener = /\.on\('connect', \(client\) => client\.on\('error'/.test(code);
+  return program.flatMap(({ type, callee, arguments: args }) => {
+    if (type === 'NewExpression' && /\bPool$/.test(nameOf(callee)))
+      return hasListener ? [] : ['a pool has no error listener'];
+    if (type === 'CallExpression' && /\.(subscribe|receive)$/.test(nameOf(callee)))
+      return hasRetry((args as SyntaxNode[])[2], program) ? [] : ['a subscription has no retry'];
+    return [];
+  });
+}
+
+test('every example that a reader copies into a service sets retry and handles pool errors', () => {
+  // Tests, and the scripts in `local/` that run an example, are not part of a service.
+  const copied = ourFiles('examples').filter(
+    (path) => /\.(ts|m?js)$/.test(path) && !/\.(test|spec)\.|\/local\//.test(path),
+  );
+  expect(
+    nonEmpty(copied).flatMap((path) =>
+      ignoredAdvice(textOf(path)).map((advice) => `${path}: ${advice}`),
+    ),
+  ).toEqual([]);
+});
+
+test('every snippet of the README and the guides sets retry and handles pool errors', () => {
+  const blocks = /^(<!-- example: \S+ -->\n\n)?```(?:js|ts)\n(.*?)^```/gms;
+  const snippets = ourFiles()
+    .filter((path) => /^(README|docs\/[\w-]+)\.md$/.test(path))
+    .flatMap((path) =>
+      [...textOf(path).matchAll(blocks)].flatMap(([, marker, code = '']) =>
+        marker ? [] : [{ path, code }],
+      ),
+    );
+  expect(
+    nonEmpty(snippets).flatMap(({ path, code }) =>
+      ignoredAdvice(code).map((advice) => `${path}: ${advice}`),
+    ),
+  ).toEqual([]);
+});
+
+test.each([
+  "ptk.subscribe('a', handle)",
+  "ptk.receive('a', () => retry({ delayMs: 1 }), { topic: 'b' })",
+  "const options = { topic: 'b' }; topicOf(ptk).subscribe('a', handle, { ...options })",
+  "new pg.Pool().on('error', log)",
+])('the rule for advice flags %s', (code) => {
+  expect(ignoredAdvice(code)).toHaveLength(1);
 });

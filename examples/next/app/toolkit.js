@@ -5,7 +5,8 @@ async function start() {
   const ship = (message, { transaction }) =>
     transaction.create(ptk.firestore.doc(`shipments/${message.key}`), message.json());
   try {
-    const shipping = await ptk.receive('shipping', ship, { topic: 'orders', transaction: true });
+    const options = { topic: 'orders', transaction: true, retry: {} };
+    const shipping = await ptk.receive('shipping', ship, options);
     return { ptk, shipping };
   } catch (error) {
     await ptk.close();
