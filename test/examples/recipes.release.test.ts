@@ -1,11 +1,14 @@
+import { createHmac } from 'node:crypto';
 import { expect, onTestFinished, vi } from 'vitest';
 import { mirrorAccounts } from '../../examples/block-invalid.ts';
 import { invoiceMonthly } from '../../examples/schedule.ts';
 import { syncPrices } from '../../examples/schedule-no-overlap.ts';
 import { type Export, exportsOf, runExports } from '../../examples/tenant-limit.ts';
+import { acceptWebhook, saveAccounts } from '../../examples/webhooks.ts';
 import { postgres } from '../../src/entry/postgres.ts';
 import { newDatabase } from './database.ts';
 import { burst, burstSize, eventually, example } from './example.ts';
+import { expectInterleaved } from './program.ts';
 
 example('schedule.ts', 'each late run invoices the month of its due time', async ({ connect }) => {
   const ptk = await connect();
@@ -115,4 +118,65 @@ example(
     expect(await ptk.deadLetters.count()).toBe(0);
   },
   { leaves: ['blocked', 'parked', 'attempts-exhausted'] },
+);
+
+example(
+  'webhooks.ts',
+  'repeated events run once, a late event changes nothing, and bad requests publish nothing',
+  async ({ connect, databases }) => {
+    const { pool, column } = await newDatabase(
+      'create table accounts (id text primary key, version int, status text)',
+    );
+    databases.push(postgres(pool));
+    const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
+    onTestFinished(() => logged.mockRestore());
+    const ptk = await connect({ database: postgres(pool) });
+    const handled: string[] = [];
+    await ptk.subscribe('audit', ({ key }) => void handled.push(key), { topic: 'account-events' });
+    const accounts = await saveAccounts(ptk);
+
+    const secret = 'the secret of the test';
+    const sign = (body: string) => createHmac('sha256', secret).update(body).digest('hex');
+    const post = async (body: string, signature = sign(body), toolkit = ptk) => {
+      const init = { method: 'POST', headers: { 'x-signature': signature }, body };
+      return (await acceptWebhook(toolkit, secret, new Request('http://localhost', init))).status;
+    };
+    const event = (account: string, version: number, status: string, attempt = 1) =>
+      JSON.stringify({ id: `${account}/${version}`, account, version, status, attempt });
+
+    const unsent = event('other', 1, 'active');
+    for (const signature of ['', 'not hex', sign('another body')])
+      expect(await post(unsent, signature)).toBe(401);
+    for (const body of ['', '{', 'null', '{"id":"event-1"}']) expect(await post(body)).toBe(400);
+    expect(logged).toHaveBeenCalledTimes(4);
+    const closed = await connect({ database: postgres(pool) });
+    await closed.close();
+    await expect(post(unsent, sign(unsent), closed)).rejects.toThrow('closed');
+
+    const names = burst.map((n) => `account-${n}`);
+    await Promise.all(
+      names.map(async (name) => {
+        expect(await post(event(name, 1, 'trialing'))).toBe(204);
+        expect(await post(event(name, 3, 'active'))).toBe(204);
+        expect(await post(event(name, 3, 'active', 2))).toBe(204);
+        expect(await post(event(name, 2, 'past_due'))).toBe(204);
+      }),
+    );
+    await expect(post(event('account-0', 3, 'closed'))).rejects.toMatchObject({
+      code: 'KEY_CONFLICT',
+    });
+
+    await eventually(() => handled.length).toBeGreaterThanOrEqual(3 * burstSize);
+    expectInterleaved(
+      handled,
+      names.map((name) => [1, 3, 2].map((version) => `${name}/${version}`)),
+    );
+    // The late event leaves no row, so the stream's position shows that it has run.
+    for (const name of names)
+      await eventually(() => ptk.streams.status('accounts', name)).toMatchObject({ last: 3 });
+    await accounts.close();
+    expect(await column("select id || ' ' || status from accounts")).toEqual(
+      names.map((name) => `${name} active`).sort(),
+    );
+  },
 );

@@ -29,6 +29,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/firestore',
     'docs/serverless',
     'docs/frameworks',
+    'docs/webhooks',
     'docs/routes',
     'docs/functions',
   ],
