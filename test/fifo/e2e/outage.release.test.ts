@@ -4,9 +4,11 @@ import { onlyPlace, runCommand } from '../../support/processes/command.ts';
 import { searchSize } from '../../support/runner/seed.ts';
 import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
 
-/** More than a page of the store. */
+/** More streams than the database returns in one page of results. */
 const manyStreams = searchSize({ usual: 110, search: 5_000 });
-/** More than a bulk command or a sweep takes at once. */
+/**
+ * More streams than a bulk command, or the periodic search for stalled streams, processes at once.
+ */
 const someStreams = searchSize({ usual: 40, search: 5_000 });
 const sequence = [1, 2, 3];
 /** With 5,000 streams, a test on Firestore has taken 28 minutes on a busy machine. */
@@ -86,7 +88,8 @@ test.each(searchSize({ usual: recoveries.slice(0, 1), search: recoveries }))(
     stage.provider.isDown = false;
     await stage.catchUp();
     await recover(stage);
-    // Manual time stands still, so no periodic sweep helps.
+    // The test does not advance the clock here, so the streams must recover without the periodic
+    // search for stalled streams.
     await expect
       .poll(() => stage.effects.length, { timeout: limitMs, interval: 250 })
       .toBeGreaterThanOrEqual(streams * sequence.length);

@@ -11,11 +11,15 @@ import { connections } from '../../support/setups/connected.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
 
 const minute = 60_000;
-// On Postgres a command follows the real clock, by which the service's registration must not expire.
+// Starts five hours in the past. On Postgres, a command uses the real time, and must not find that
+// the service's registration has expired.
 const time = manualTime(Date.now() - 5 * 60 * minute);
 const { connectedAnew, connected, environment, tasks } = connections({ time });
 
-/** A bulk resume that ends after its writes, before it has redelivered or woken anything. */
+/**
+ * Resumes all blocked streams like a command that is killed halfway: it updates the database, but
+ * redelivers no message and wakes no service.
+ */
 async function resumeAndDie(ptk: Toolkit): Promise<void> {
   const { store } = storeOf(ptk, time);
   const commands = createBulkCommands({
@@ -29,7 +33,10 @@ async function resumeAndDie(ptk: Toolkit): Promise<void> {
   expect(await commands.run(await commands.plan('resume', {}))).toMatchObject({ changed: 1 });
 }
 
-/** A push service that has scaled to zero, with a queue of its own and an unblocked stream. */
+/**
+ * Sets up a push service that has its own task queue and has scaled to zero. One of its streams was
+ * unblocked by a `resume` command that died before it woke the service.
+ */
 async function afterKilledResume() {
   const { projectId } = await connectedAnew({ cpu: 'requests', relay: false });
   const queue = `projects/${projectId}/locations/local/queues/crm`;
@@ -48,7 +55,7 @@ async function afterKilledResume() {
     handled.push(message.text());
   };
   for (const text of ['1', '2']) await ptk.publish('crm', { stream: 's', text });
-  // Until the wake-ups for the parked messages have ended.
+  // Lets all the tasks run that were scheduled to wake the service for its waiting messages.
   await time.advance(60 * minute);
   await (await instance)?.close();
   instance = undefined;

@@ -31,7 +31,10 @@ async function withDeadLetters() {
   };
 }
 
-/** Message 1 takes 20 s to handle. Resolves once messages 2 to 4 have been published meanwhile. */
+/**
+ * Sets up a stream whose message 1 takes 20 s to handle. Resolves once messages 2 to 4 have been
+ * published, while the handler of message 1 is still running.
+ */
 async function withSlowHead(parts: Pick<FifoParts, 'early' | 'options'>) {
   const world = await withDeadLetters();
   const { sequencer, draft, subscription, until, runs } = world;
@@ -117,7 +120,8 @@ describe('when the first message of a stream reaches maxAttempts', () => {
     for (const key of ['poison', 'k2']) await publish(draft(key));
     for (const key of ['t1', 't2']) await publish(draft(key, { stream: 't' }));
     await world.until(() => expect(world.seqs('t')).toEqual([1, 2]));
-    // The first redelivery is parked for its back-off, so sweeps make the other attempts.
+    // When message 1 is first redelivered, it is stored and acked until its back-off ends. The
+    // remaining attempts therefore come from sweeps, which run stored messages.
     await world.until(async () => expect((await world.parked()).toSorted()).toEqual([1, 2]));
     for (const attempts of [1, 2]) {
       await world.untilAcked();

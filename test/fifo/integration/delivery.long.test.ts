@@ -20,7 +20,8 @@ async function publishAll(
 ) {
   const { publish, flush } = sequencer(publisher && { publisher });
   const published = await Promise.all(numbers.map((n) => publish(draft(`k${n}`))));
-  // Entries are marked as published in the background. A relay would republish an unmarked entry.
+  // Waits for the background write that marks the outbox entries as published. The outbox relay
+  // would publish an unmarked entry again.
   await flush();
   return published;
 }
@@ -174,7 +175,7 @@ describe('a message that is committed but not published', () => {
 });
 
 describe('after sequence number 30', () => {
-  /** Numbers 1 to 30 are done, and some time has passed since. */
+  /** Sets up a stream whose messages 1 to 30 were handled a minute ago. */
   async function afterThirty() {
     const world = await setUp();
     const { sweep } = world.consumer({ subscription: await world.subscribe() });

@@ -19,7 +19,8 @@ const parksAtOnce = {
 test('messages that arrive behind a parked message that fails do not use up its attempts', async () => {
   const ptk = await connectedAnew();
   await ptk.pubsub.createTopic('orders');
-  // In manual time only a subscription with a retry policy backs off.
+  // On the emulator's manual clock, redeliveries are delayed only if the subscription has a retry
+  // policy.
   await ptk.pubsub.createSubscription('orders', 'billing', {
     retryPolicy: { minimumBackoff: { seconds: 1 } },
   });
@@ -80,7 +81,7 @@ test('a parked message runs only in the handler of its own subscription, though 
   await expect.poll(() => backlog('refunds')).toBe(0);
   await failing.close();
 
-  // The command waits for a sweep of the subscription that it names.
+  // `resume` waits only for the subscription that it names, and runs no message of the other one.
   expect(await ptk.streams.resume('orders', 's')).toMatchObject({ kind: 'done' });
   expect(orders.got).toEqual([]);
   await time.advance(2 * minute);

@@ -58,7 +58,7 @@ test('lease renewals with lost responses never move the cursor back', async () =
   };
   const renewing: InboxHandler = async (message, own) => {
     await summing(over)(message, own);
-    // Forces one renewal per transaction, during the first message after the committed position.
+    // Forces one lease renewal per transaction, while the transaction handles its first message.
     if ((await cursor())?.last !== Number(message.attributes['ptk-seq']) - 1) return;
     renewed = gate();
     await time.advance(renewEveryMs);

@@ -22,7 +22,7 @@ const leaseMs = 15_000;
 const renewEveryMs = leaseMs / 3;
 const storeTimeoutMs = 5_000;
 
-/** A consumer whose handler writes one record and then calls `finish`. */
+/** Sets up a consumer whose handler writes one record and then calls `finish`. */
 async function consumer(
   finish: (seq: number) => unknown,
   intercept = (cursors: FifoStore) => cursors,
@@ -67,7 +67,10 @@ async function consumer(
   return { handle, runs, state };
 }
 
-/** A renewal times out during the first handler call, and is applied before the commit. */
+/**
+ * Delivers these sequence numbers. During the first handler call, the write that renews the lease
+ * times out, but the database still applies that write before the transaction commits.
+ */
 async function withLateRenewal(
   numbers: readonly number[],
   finish: (seq: number) => unknown = () => {},

@@ -20,7 +20,10 @@ import {
 
 const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));
-/** The number of commits that wrote the dedup records and the latest cursor. */
+/**
+ * The number of distinct commits that wrote the deduplication records and the stream's latest
+ * position.
+ */
 async function commitsIn(db: Firestore) {
   const found = await Promise.all(
     ['ptk-dedup', 'ptk-cursors'].map((name) => db.collection(name).get()),
@@ -49,8 +52,8 @@ describe('inboxFifo', () => {
       return send(...call);
     });
     expect(await deliverAll(process(writing(db), {}, db), upTo(10))).toEqual(processed(10));
-    // One read of the cursor, three of dedup records (1, 2 to 6, and 7 to 10), and one check for
-    // parked messages after the run.
+    // Five reads: one of the stream's position, three of deduplication records (messages 1, 2 to 6,
+    // and 7 to 10), and a last check for stored messages that wait for their turn.
     expect(reads).toBe(5);
   });
 
@@ -64,7 +67,8 @@ describe('inboxFifo', () => {
     async (_, { hasFailed, checks }) => {
       const { db, process, cursor, effects } = inboxFifo(databases);
       const transactions = firestoreFifoTransactions(db, system.clock);
-      // Beside an open transaction, the others read their keys without a lock.
+      // Keeps one transaction open, because other transactions then read their deduplication
+      // records without a lock.
       const open = Promise.withResolvers<never>();
       void transactions.transact('open', () => open.promise).catch(() => {});
       onTestFinished(() => open.reject(new Error('the test has ended')));
@@ -94,7 +98,8 @@ describe('inboxFifo', () => {
     const { db, process } = inboxFifo(databases);
     const getAll = vi.spyOn(db, 'getAll');
     const real = firestoreFifoTransactions(db, system.clock);
-    // The claims may return in different turns of the event loop, so the work starts together.
+    // The streams may get their leases in different turns of the event loop. This promise makes
+    // their transactions start work at the same time.
     const allOpen = Promise.withResolvers<void>();
     let opened = 0;
     const transact: typeof real.transact = (key, work) =>

@@ -17,7 +17,7 @@ const file = new URL('../../../terraform/firestore.indexes.json', import.meta.ur
 const shipped = checkIndexes(JSON.parse(readFileSync(file, 'utf8')));
 const { indexes = [], fieldOverrides = [] } = shipped;
 
-/** Every query of the fifo layer. */
+/** Every Firestore query that ordered delivery (`fifo`) makes. */
 const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
   'what follows a place': (store) =>
     store.ahead({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, 10),
@@ -39,7 +39,10 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
   'the streams that stand still': (store) => store.blockedStreams('c'),
 };
 
-/** Selects the fifo layer's indexes. The index on `blocked.since` belongs to the console. */
+/**
+ * Whether an index is used by ordered delivery. The index on `blocked.since` is used by the
+ * console.
+ */
 const isFifoIndex = ({
   collectionGroup,
   fieldPath,
@@ -48,7 +51,8 @@ const isFifoIndex = ({
   readonly fieldPath?: string;
 }) => /^ptk-(parked|cursors)$/.test(collectionGroup) && fieldPath !== 'blocked.since';
 /**
- * For each index of the fifo layer, its field names and the index definitions without that index.
+ * One test case per index that ordered delivery uses: the index's field names, and all index
+ * definitions except that one.
  */
 const without: readonly (readonly [string, IndexDefinitions])[] = [
   ...indexes.filter(isFifoIndex).map((left) => {

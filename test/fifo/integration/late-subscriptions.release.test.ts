@@ -22,7 +22,7 @@ const messageOf = (text: string) => ({
 });
 const statusOf = (ptk: Toolkit) => ptk.streams.status('late', 's');
 
-/** Resolves once the entries are marked as published. */
+/** Publishes the texts, and resolves once their outbox entries are marked as published. */
 async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
   await ptk.publish('orders', texts.map(messageOf));
   await expect
@@ -30,7 +30,10 @@ async function publish(ptk: Toolkit, ...texts: string[]): Promise<void> {
     .not.toContainEqual(expect.objectContaining({ state: 'pending' }));
 }
 
-/** Delivers a message of the stream as Pub/Sub does when it is late. */
+/**
+ * Sends a message with this sequence number directly to the topic, to simulate a late delivery by
+ * Pub/Sub.
+ */
 async function deliver(ptk: Toolkit, text: string, sequence: number): Promise<void> {
   const epoch = String((await storedIn(ptk, 'streams').records())[0]?.epoch);
   const origin = new Date(Number(epoch)).toISOString();
@@ -95,7 +98,7 @@ describe('a subscription that is added later', () => {
     },
   );
 
-  // Postgres has no compact streams.
+  // Firestore only: Postgres does not support the `compact` mode of numbering a stream.
   if (onFirestore)
     test('joins a compact stream that was published to a moment ago, without time passing', async () => {
       const ptk = await connectedAnew({ numbering: 'compact' });

@@ -18,7 +18,10 @@ async function pass(ptk: Toolkit, minutes: number): Promise<void> {
   }
 }
 
-/** Each kind of work: what the old handler does, what is published, and what the operator does. */
+/**
+ * The kinds of unfinished work that a stopped subscription can leave in the database. Each has the
+ * old handler's result, the message's stream if any, and the operator's command if any.
+ */
 const kinds = {
   'a stored retry': { answer: () => retry({ delayMs: minute }) },
   'a stream that waits for its timer': { answer: () => retry({ delayMs: minute }), stream: 's' },
@@ -34,11 +37,15 @@ const kinds = {
 };
 type Kind = { answer(): unknown; stream?: string; command?(ptk: Toolkit): Promise<unknown> };
 
-/** Stops the subscription `crm` with one acked message stored. */
+/**
+ * Stops the subscription `crm` while one acked but unfinished message is stored in the database.
+ * Returns a new connection.
+ */
 async function leftBehind({ answer, stream, command }: Kind): Promise<Toolkit> {
   const old = await connectedAnew();
   const subscribed = await old.subscribe('crm', answer as never, options);
-  // The publisher has another database, so this one has no counter.
+  // Simulates a publisher with its own database: the subscriber's database has no sequence counter
+  // for this stream.
   const attributes = stream ? { 'ptk-stream': stream, 'ptk-seq': '1', 'ptk-epoch': '1' } : {};
   await old.pubsub.topic('orders').publishMessage({ data: Buffer.from('a'), attributes });
   await old.settled();

@@ -23,7 +23,10 @@ const { emulator, time, world } = separateServices();
 describe.each([false, true])(
   "after the publisher's database is restored, with transaction: %s",
   (transaction) => {
-    /** The backup has the message `a`. The publisher keeps running. */
+    /**
+     * Publishes `a`, backs up the publisher's database, publishes `lost`, and restores the backup.
+     * The publisher keeps running throughout.
+     */
     async function restored(
       lost: readonly string[] | ((shop: Toolkit) => Promise<void>),
       fails?: string,
@@ -54,7 +57,8 @@ describe.each([false, true])(
       expect([got, await deadLetters(billing)]).toEqual([['a', 'b', 'c', 'x', 'y', 'z'], []]);
     });
 
-    // Parking, blocking and diagnosis use the same code with and without transactions.
+    // Outside `test:search`, these tests run only without transactions, because the code that they
+    // cover (storing early messages, blocking and diagnosis) is the same with transactions.
     if (searchSize({ usual: !transaction, search: true })) {
       test('later messages do not overtake a delayed first message', async () => {
         const { shop, billing, got, pass } = await restored(['b', 'c']);
@@ -303,7 +307,7 @@ describe("after the subscriber's database is restored, one seek recovers", () =>
   });
 });
 
-// It writes a counter as 0.3.0 did.
+// Firestore only: the test writes a stream's counter document as version 0.3.0 did.
 if (!onPostgres)
   test('a stream continues after the restore of a backup that has no origin', async () => {
     const { service, pass } = world();

@@ -1,7 +1,7 @@
 /**
- * Months of a shop that uses one stream per order, in manual time; a search runs a whole year. The
- * publisher and the subscriber have databases of different kinds. Both run for a few minutes a
- * week, which saves the polls in between.
+ * Simulates months of a shop that uses one stream per order; `test:search` simulates a whole year.
+ * One of the publisher and the subscriber uses Firestore, and the other Postgres. Both run for only
+ * a few minutes of each simulated week, which avoids simulating their polls in between.
  */
 
 import { readFileSync } from 'node:fs';
@@ -21,24 +21,33 @@ type Retention = { readonly publisherDays?: number; readonly subscriberDays?: nu
 
 const daySeconds = 86_400;
 const weekMs = 7 * daySeconds * 1_000;
-/** Store timeouts follow the real clock, and are all longer than this. */
+/**
+ * All database timeouts are longer than this. Unlike shorter timers, they run on the real clock.
+ */
 const shortestTimeoutMs = 6_000;
 const ordersPerWeek = 4;
 const gapTimeoutMs = 30_000;
-/** A cursor outlives the messages of its subscription, so `shipping` keeps its cursors longer. */
+/**
+ * A consumer's position in a stream is kept for longer than its subscription retains messages, so
+ * `shipping` keeps its positions longer than `billing`.
+ */
 const messageRetentionDays = { billing: 7, shipping: 31 };
 const consumers = Object.keys(messageRetentionDays);
 const retention = { publisherDays: 18, subscriberDays: 9 };
 /**
- * Three orders of each week continue later. With `retention`, they find different records: the next
- * sequence number is 1 if the counter has expired.
+ * Three orders of each week get another message `afterWeeks` later, when some of their records have
+ * expired. `sequence` is the number that this message must get: 1 if the publisher's counter has
+ * expired. `cursors` lists the consumers that must still have a position in the stream.
  */
 const returns = [
   { afterWeeks: 2, sequence: 4, cursors: ['shipping'] },
   { afterWeeks: 4, sequence: 1, cursors: ['shipping'] },
   { afterWeeks: 6, sequence: 1, cursors: [] },
 ];
-/** By then the first returned orders, and the records with a time to live, have expired. */
+/**
+ * The week from which the database stops growing: by then the records of the first orders that got
+ * a later message, and the records with a time to live, have begun to expire.
+ */
 const settledWeek = 14;
 const weeksWithRetention = 53;
 
@@ -140,8 +149,8 @@ async function runShop(
     await shop.settled();
     await service.settled();
     expect(handled.billing, `week ${week}`).toEqual(published);
-    // `shipping` retains messages for longer than the counter is kept. So before a cursor follows
-    // a new counter, it waits for late messages of the old one.
+    // `shipping` retains messages for longer than the publisher keeps a stream's counter. So when
+    // the numbering starts again, `shipping` first waits for late messages with the old numbering.
     await emulator.time.advance(4 * gapTimeoutMs);
     await service.settled();
     expect(handled, `week ${week}`).toEqual({ billing: published, shipping: published });
@@ -177,7 +186,7 @@ describe.each(directions)(
         );
     });
 
-    // This control shows that the counts can grow.
+    // Shows that the row counts do grow without a retention, so the test above is able to fail.
     test('without a retention, each order leaves a counter, and a cursor for each consumer', async () => {
       const { rows } = await runShop(kinds, settledWeek + 3, {});
       expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([

@@ -61,14 +61,14 @@ test(`two processes handle ${messages} shuffled messages of 3 streams once and i
 
   await until(() => expect(world.runs).toHaveLength(messages));
   await untilAcked();
-  // One process may have parked a copy while the other ran the message. The sweep removes such
-  // copies, and runs nothing.
+  // One process may have stored a duplicate while the other handled the message. `sweep` removes
+  // such duplicates without calling the handler.
   for (const [stream] of streams)
     expect(await consumers[0]?.sweep(stream)).toMatchObject({ run: 0 });
   for (const [stream, last] of streams) expect(seqs(stream)).toEqual(upTo(last));
   expect([mostInFlight, all.length, await parked()]).toEqual([1, messages + messages / 10, []]);
-  // Compares deliveries, not runs: a process keeps running a stream that it holds, so one process
-  // may have run every message.
+  // Checks that each process received messages, not that each handled some: the process that holds
+  // a stream's lease keeps it, and so may have handled every message.
   expect(Math.min(...world.received)).toBeGreaterThan(0);
   expect(world.deadLetters.kept).toEqual([]);
 });

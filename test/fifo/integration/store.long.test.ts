@@ -45,7 +45,8 @@ const parked = (place: StreamPosition, parkedAtMs = 1_000) =>
 
 describe.each<[string, () => FifoStore]>([
   ['memory', () => memoryFifoStore(system.clock)],
-  // `storeContract` runs this contract with the usual client.
+  // Only `test:search` runs these tests with a second copy of the Firestore client. `storeContract`
+  // already runs them with the usual client.
   ...searchSize<[string, () => FifoStore][]>({
     usual: [],
     search: [

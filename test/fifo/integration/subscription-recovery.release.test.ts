@@ -60,7 +60,7 @@ describe('skipLost', () => {
     expect(got).toEqual(['a4', 'b4']);
   });
 
-  // On Postgres, a command does not follow manual time.
+  // Firestore only: on Postgres, a CLI command uses the real time instead of the test's clock.
   if (!onPostgres)
     test('is the one command that doctor prints for all waiting streams', async () => {
       const { ptk } = await afterPurge();
@@ -99,8 +99,9 @@ describe('replay', () => {
   }
 
   /**
-   * Replays while no worker runs, and leases the first messages, so that later messages overtake
-   * them. The emulator's `reorder` fault does not apply to a seek.
+   * Replays the subscription while no worker runs, and pulls the first `overtaken` messages without
+   * acking them, so that later messages arrive first. The emulator's `reorder` fault cannot do
+   * this, because it does not apply to a seek.
    */
   async function replayOutOfOrder(ptk: Toolkit, from: Date, overtaken: number) {
     await ptk.subscriptions.replay('crm', { from });
@@ -255,7 +256,10 @@ describe('replay', () => {
     expect(warnings).toContainEqual(expect.stringContaining('replay ended without a message'));
   });
 
-  /** Messages 1 and 2 of an ordering key are handled, and 3 and 4 are stored until the fix. */
+  /**
+   * Sets up four messages with one ordering key. Messages 1 and 2 are handled. The handler keeps
+   * postponing message 3, so 3 and 4 wait in the database.
+   */
   async function withStoredQueue() {
     const ptk = await retaining({ retainAckedMessages: true, enableMessageOrdering: true });
     const state = { waiting: 'k3', got: [] as string[] };
@@ -294,7 +298,7 @@ describe('replay', () => {
     expect(state.got).toEqual(['k3', 'k4']);
   });
 
-  // On Postgres, a command does not follow manual time.
+  // Firestore only: on Postgres, a CLI command uses the real time instead of the test's clock.
   if (!onPostgres)
     test('can be cancelled after it has finished, while its messages block a stream or retry', async () => {
       const ptk = await retaining();

@@ -33,7 +33,10 @@ const breaking =
     transactions: { transact: breakIt(under.transactions.transact, under) },
   });
 
-/** A faulty implementation of transactions, in which `change` overrides members of each step. */
+/**
+ * Builds a deliberately faulty transaction store. A step is the part of a transaction that handles
+ * one message, and `change` overrides members of each step.
+ */
 const withChangedSteps = (change: (step: Step<Transaction>) => Partial<Step<Transaction>>) =>
   breaking((transact) => (key, work) => {
     const changed = (step: Step<Transaction>) => ({ ...step, ...change(step) });

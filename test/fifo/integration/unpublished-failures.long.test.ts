@@ -1,4 +1,7 @@
-/** A stream whose failed message cannot be published to its diversion or dead-letter topic. */
+/**
+ * Tests of a stream whose failed message cannot be published to the topic that should receive it,
+ * such as the dead-letter topic.
+ */
 
 import { expect, test } from 'vitest';
 import { deadLetter } from '../../../src/entry/index.ts';

@@ -37,8 +37,8 @@ type ConsumerParts = Partial<Omit<FifoParts, 'store'>> & {
 };
 
 /**
- * Intervals longer than any test. Only the test triggers sweeps, and the manual clock expires no
- * ack deadline that the client would have to extend.
+ * Intervals longer than any test. So the periodic search for stalled streams (the sweep) runs only
+ * when a test calls it, and advancing the clock never expires an ack deadline.
  */
 const longIntervals = { sweepEveryMs: 3_600_000, ackDeadlineSeconds: 600 };
 
@@ -155,7 +155,10 @@ export function fifoTopics(databases: Databases<Time>, time?: ManualTime) {
         onTestFinished(() => pull.close());
         return fifo;
       },
-      /** Operator commands. With `sweep`, the messages that a command unblocks run immediately. */
+      /**
+       * The operator's stream commands. If a consumer's `sweep` is passed, that consumer
+       * immediately handles the messages that a command unblocks.
+       */
       commands: (sweep?: FifoHandler['sweep']) =>
         createFifoCommands({
           ...shared,

@@ -1,7 +1,8 @@
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 /**
- * Workers in virtual time, behind a subscription that lets each hold `window` unacked messages.
+ * Starts `count` workers on a simulated clock. The subscription's flow control lets each worker
+ * hold `window` unacked messages.
  * @param handlerMsOf how long the handler takes for a key; it may throw
  */
 export async function flowService(
@@ -10,7 +11,8 @@ export async function flowService(
   { window = 1_000, concurrency = 100, callMs = 20 } = {},
 ) {
   let turn = 0;
-  // Runs of seven spread each stream over all workers.
+  // Each worker in turn gets seven consecutive messages, which spreads every stream over all
+  // workers.
   const service = virtualService({
     callMs,
     maxMessages: window,

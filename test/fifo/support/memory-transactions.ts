@@ -8,7 +8,8 @@ import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
 export type Effects = string[];
 
 /**
- * In-memory transactions for `inboxFifo`. Effects, dedup records and the cursor commit atomically.
+ * In-memory transactions for `inboxFifo`. The handler's writes, the deduplication records and the
+ * stream's position commit atomically.
  */
 export function memoryTransactions(cursors: RecordStore<Cursor>) {
   const effects: Effects = [];

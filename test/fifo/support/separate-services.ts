@@ -16,9 +16,13 @@ import { connections } from '../../support/setups/connected.ts';
 
 export const [minute, hour, day] = [60_000, 3_600_000, 86_400_000];
 
-/** One emulator in manual time, for a file that tests services with separate databases. */
+/**
+ * Starts one emulator with a manually advanced clock, for a test file whose services have separate
+ * databases.
+ */
 export function separateServices() {
-  // The run on Firestore uses Postgres too. This hook runs after the connections have closed.
+  // These tests create Postgres schemas even when the database under test is Firestore. This hook
+  // drops the schemas after the connections have closed.
   afterAll(dropSchemas);
   const time = manualTime();
   const { connected, emulator } = connections({ time });
@@ -78,7 +82,10 @@ export async function deadLetters(ptk: Toolkit) {
   return found.sort();
 }
 
-/** Copies records, by default a publisher's. @returns a function that puts the copy back */
+/**
+ * Backs up these tables or collections, by default those that a publisher writes.
+ * @returns a function that restores the backup
+ */
 export async function backUp({ projectId, firestore }: Project, names = ['streams', 'outbox']) {
   if (onPostgres) {
     const tables = names.map((name) => `${schemaOf(projectId)}.${name}`);

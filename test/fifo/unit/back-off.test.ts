@@ -34,7 +34,8 @@ describe('the attempts of a message in a stream', () => {
   test('are not triggered early by later parked messages or by sweeps', async () => {
     const { system, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
-    // Under a dead-letter policy it is parked at once, and uses up no delivery attempts.
+    // `deliveryAttempt` shows that the subscription has a dead-letter policy. The redelivery is
+    // then stored and acked at once, so that the back-off uses up no delivery attempts.
     expect(await worker({ ...numbered(1), deliveryAttempt: 2 }, context())).toMatchObject({
       kind: 'ack',
       reason: 'parked',
@@ -91,7 +92,8 @@ describe('a stream that waits for a sequence number', () => {
     await sweepFor(5);
     expect(gaps.ledger.find).toHaveBeenCalledTimes(1);
     await sweepFor(70);
-    // At minutes 5, 10, 20 and 40, one minute after each, and at least every 15 minutes.
+    // The look-ups happen at minutes 5, 10, 20 and 40, one minute after each of those, and at least
+    // every 15 minutes.
     expect(gaps.ledger.find).toHaveBeenCalledTimes(11);
   });
 });

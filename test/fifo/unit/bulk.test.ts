@@ -125,7 +125,10 @@ describe('a bulk plan', () => {
   });
 });
 
-/** Streams of three messages each, blocked at the first. `failing` holds the numbers that fail. */
+/**
+ * Sets up `count` streams of three messages, each blocked at its first message. The handler throws
+ * for the sequence numbers in `failing`.
+ */
 async function outage(count: number, failing = new Set([1])) {
   const { system, store, records, deadLetters, process, commands } = fifoProcesses('park');
   const handled: string[] = [];

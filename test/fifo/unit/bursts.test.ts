@@ -10,7 +10,7 @@ import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 const range = (from: number, to: number) =>
   Array.from({ length: to - from + 1 }, (_, index) => from + index);
 
-/** A pull with a concurrency of 3, whose handlers take 100 ms. */
+/** Sets up a pull subscriber with a concurrency of 3, whose handler takes 100 ms. */
 function pulling(flowControl = { maxMessages: 1_000, maxBytes: 1e8 }) {
   const { fake, system, pull } = fakePull(
     (message, context) => handle(message, context),
@@ -76,7 +76,8 @@ describe('a burst of stream messages held in memory', () => {
     const { deliver, advance, park } = pulling(flowControl);
     deliver('a', range(1, 30), Buffer.alloc(10_000));
     await advance(50);
-    // One delivery runs, and 15 wait without a slot.
+    // Of the 30 messages, one is being handled and 15 wait in memory. The rest are stored and
+    // acked.
     expect(park.size).toBe(14);
   });
 

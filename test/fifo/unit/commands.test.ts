@@ -239,7 +239,7 @@ describe('skip', () => {
       async put(...args) {
         await store.beside(change).put(...args);
         await commands().resume('s');
-        // The client's own retry of a write whose response was lost.
+        // Repeats the write, as the database client does when the response to a write is lost.
         return store.beside(change).put(...args);
       },
     });
@@ -342,7 +342,7 @@ describe('replay', () => {
     const handle = recording();
     const worker = process()(handle);
     for (const number of [1, 2, 3]) await worker(numbered(number), context());
-    // Simulates a parked copy that a dead process left behind.
+    // Simulates a duplicate that a process stored before it died.
     const place = { consumer: 'c', stream: 's', epoch: 100, seq: 3 };
     await store.park(parkedFor(place, numbered(3), 'early', system.clock.nowMs(), 0));
     const hold = gate();

@@ -26,7 +26,7 @@ test('a parked message is dead-lettered if different data takes its sequence num
   const handle = process()(recording(new Error('failed')));
   await handle(first('20'), context());
   const position = { consumer: 'c', stream: 's', epoch: 100, seq: 1 };
-  // The failure has parked a copy, which `park` would keep.
+  // The failed message was stored at this position, and `park` would not overwrite it.
   await store.unpark(position);
   await store.park(parkedFor(position, first('50'), 'busy', 0, 0));
   await system.time.advance(backOffMs(1));

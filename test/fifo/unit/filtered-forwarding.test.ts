@@ -24,7 +24,9 @@ const derivedFrom = (source: string): string =>
     }),
   ).stream;
 
-/** A subscriber, and eight messages that another database has numbered. */
+/**
+ * Sets up a subscriber, and eight messages that a publisher with a separate database has numbered.
+ */
 async function subscriber(options: object, stream = derivedFrom('order'), metadata = { filter }) {
   const messages: OutgoingMessage[] = [];
   const other = virtualService({

@@ -29,7 +29,7 @@ describe('a backlog', () => {
   test('is handled in order at the speed of its handler', async () => {
     const service = await flowService(3, () => 0, { window: 100 });
     service.publish(['a'], 1, 600);
-    // Each message takes three calls of 20 ms.
+    // Each message needs three calls to the database or Pub/Sub, of 20 ms each.
     await service.advance(600 * 70);
     expect(service.handled).toEqual(Array.from({ length: 600 }, (_, index) => `a${index + 1}`));
   });

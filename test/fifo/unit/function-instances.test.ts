@@ -2,12 +2,12 @@ import { describe, expect, test } from 'vitest';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
-/** A waiting delivery polls its cursor at this interval. */
+/** The interval at which a message that waits for its turn reads the stream's position again. */
 const pollMs = 250;
 
 /**
- * Four instances of the `fifo` function that receive each push at random, in virtual time. Nothing
- * calls `/sweep`, and a rejected push is not repeated.
+ * Starts four instances of the `fifo` function on a simulated clock. Each push goes to a random
+ * instance. Nothing calls the `/sweep` endpoint, and a rejected push is not repeated.
  */
 async function instances(variables: Record<string, string>) {
   let state = 1;

@@ -75,7 +75,7 @@ function world(seed: number, options: Partial<Options<typeof fifoOptions>>) {
 }
 
 describe('fifo over three processes, shuffled and with copies', () => {
-  // Any 60 consecutive seeds have every combination of the settings below.
+  // The number of seeds. Any 60 consecutive seeds cover every combination of the test's settings.
   const length = searchSize({ usual: 60, search: 600 });
   const seeds = Array.from({ length }, (_, index) => firstSeed + index);
   test.each(seeds)(
@@ -88,7 +88,8 @@ describe('fifo over three processes, shuffled and with copies', () => {
         commitEvery,
       });
       const deaths = seed % 3;
-      // Copies are either redeliveries of one message, which any ack ends, or separate messages.
+      // With an odd seed, duplicates are redeliveries of one Pub/Sub message, so acking any of them
+      // acks all. With an even seed, they are separate Pub/Sub messages.
       const areOneMessage = seed % 2 === 1;
       const acked = new Set<number>();
       const processes = Array.from({ length: 3 }, (_, index) =>
@@ -122,8 +123,9 @@ describe('fifo over three processes, shuffled and with copies', () => {
         });
         waiting = areOneMessage ? again.filter((number) => !acked.has(number)) : again;
       }
-      // One copy of a message may be acked while another copy is still running the stream. If that
-      // run then fails, only a sweep resumes the stream.
+      // One delivery of a message may be acked while another is still handling the stream. If that
+      // handler then fails, Pub/Sub redelivers nothing, and only a call of `sweep` resumes the
+      // stream.
       for (let sweeps = 0; areOneMessage && park.size > 0 && sweeps < 20; sweeps++) {
         const swept = process().deliver.sweep();
         await system.time.advance(60_000);
@@ -137,7 +139,8 @@ describe('fifo over three processes, shuffled and with copies', () => {
         number < (runs[index - 1] ?? 0) - (commitEvery - 1);
       expect(runs.filter(goesBack)).toEqual([]);
       if (deaths === 0) expect(runs.toSorted((a, b) => a - b)).toEqual(runs);
-      // Only stale copies may remain, which one process parked while another ran the message.
+      // Only obsolete duplicates may still be stored: one process stored them while another handled
+      // the message.
       const swept = process().deliver.sweep('s');
       await system.time.advance(60_000);
       expect(await swept).toMatchObject({ run: 0, gaps: 0 });

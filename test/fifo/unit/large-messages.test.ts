@@ -19,7 +19,10 @@ const at = (seq: number): StreamPosition => ({ consumer: 'c', stream: 's', epoch
 const large = 6_000_000;
 const healthy = (bodyBytes: number) => ({ bodyBytes, isRetry: false });
 
-/** A store like Postgres, with a small message at 1 and large ones after it. */
+/**
+ * Fakes a store that, like Postgres, limits a read by message size. It holds one small message at
+ * sequence number 1, followed by two large ones.
+ */
 function parked() {
   const messages = [1, large, large].map((size) => ({
     ...testMessage(),

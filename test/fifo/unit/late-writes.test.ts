@@ -22,7 +22,7 @@ const numbers = [1, 2, 3];
 
 /**
  * Delivers all messages concurrently, and redelivers each until it is acked. Resolves to the
- * sequence numbers that were acked before the cursor had passed them.
+ * sequence numbers that were acked before the database recorded them as done.
  */
 async function deliverUntilAcked(
   { system, cursor }: World,
@@ -55,9 +55,9 @@ const options = { leaseMs, storeTimeoutMs: 1_000, holdMs: 5_000 };
  * and after it.
  */
 const lateness = [1_200, 2_100, 3_500];
-/** A handler of this duration spans lease renewals. */
+/** A handler that takes this long is still running when its lease is renewed. */
 const runMs = 2_600;
-/** A transaction step that stores nothing. */
+/** A stub for the part of a transaction that handles one message. It reads and writes nothing. */
 const noOpStep = {
   marker: async () => undefined,
   mark: () => {},

@@ -1,4 +1,7 @@
-/** What only `createFifo` and `createInboxFifo` do. The other files use the plan of `connect`. */
+/**
+ * Tests the default behaviour of the low-level `createFifo` and `createInboxFifo`. The other test
+ * files use the retry rules that `connect` sets up instead.
+ */
 
 import { describe, expect, test, vi } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
@@ -18,7 +21,7 @@ import { type Effects, memoryTransactions } from '../support/memory-transactions
 const hourMs = 3_600_000;
 const failures = (count: number) => Array.from({ length: count }, () => new Error('down'));
 
-/** The parts of a layer. Its store has only the required members. */
+/** Builds the arguments for `createFifo`. The store lacks the optional method `lowestFrom`. */
 function setUp() {
   const system = manualSystem();
   const { lowestFrom: _, ...store } = memoryFifoStore(system.clock);

@@ -5,8 +5,8 @@ import { createMembership } from '../../../src/shared/fifo/joining/membership.ts
 import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
 
 /**
- * A consumer of one subscription.
- * @returns the membership of a process that created the subscription at `absentMs`
+ * Returns a factory for the `Membership` objects of processes that share one consumer record.
+ * `absentMs` is the time just before the process created the subscription.
  */
 function consumer() {
   const store = memoryRecordStore<ConsumerRecord>(system.clock);

@@ -8,7 +8,10 @@ import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
 import { context, fifoProcesses, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { settled } from '../../support/time/manual-system.ts';
 
-/** The messages of one origin and epoch, with keys such as `a1`. */
+/**
+ * Returns a factory for the messages that one publisher database numbered in one epoch (generation
+ * of its counter). `letter` identifies the database, and begins each key, as in `a1`.
+ */
 const messagesOf = (letter: string, epoch: number) => (seq: number) =>
   numbered(seq, {
     'ptk-key': `${letter}${seq}`,
@@ -17,7 +20,10 @@ const messagesOf = (letter: string, epoch: number) => (seq: number) =>
   });
 const [a, laterA, b] = [messagesOf('a', 100), messagesOf('a', 150), messagesOf('b', 200)];
 
-/** Parks the early messages before the stream has a cursor. Origin `a` then takes its name. */
+/**
+ * Delivers the `early` messages, which are stored because the stream has not started. Then delivers
+ * the first message of database `a`, so that the stream's name belongs to that database.
+ */
 async function setUp(...early: Message[]) {
   const world = fifoProcesses('park');
   const keys: (string | undefined)[] = [];

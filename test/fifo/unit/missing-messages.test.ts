@@ -12,7 +12,10 @@ import type { Entry } from '../../../src/shared/outbox/decide.ts';
 
 const [minute, day] = [60_000, 86_400_000];
 const began = 100 * day;
-/** Somebody else created the subscription; the consumer began a minute ago. */
+/**
+ * The default input: the subscription was not created by `subscribe`, and the consumer started a
+ * minute ago.
+ */
 const reach: SubscriptionCoverage = {
   topic: 'projects/p/topics/t',
   filters: [() => true],
@@ -30,7 +33,7 @@ const reach: SubscriptionCoverage = {
 };
 const settled = { nowMs: began + 10 * minute, quietMs: 10 * minute, waitingMs: 10 * minute };
 const created = { horizonMs: began - 1_000 };
-/** `subscribe` created it, and has had deliveries for so long. */
+/** A subscription that `subscribe` created, and that has delivered messages for `receivingMs`. */
 const fresh = (receivingMs: number) => ({
   ...created,
   isCreated: true,

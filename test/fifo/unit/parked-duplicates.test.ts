@@ -16,7 +16,10 @@ const hourMs = 3_600_000;
 const range = (first: number, last: number) =>
   Array.from({ length: last - first + 1 }, (_, index) => first + index);
 
-/** Message 1 is done, and message 2 waits for 20 days. Keys are remembered for 8. */
+/**
+ * Sets up a stream whose message 1 is done, and whose message 2 has waited for 20 days. By default,
+ * handled keys are remembered for only 8 days.
+ */
 async function waitingStream(first: Record<string, string> = {}, ttlSeconds = 691_200) {
   const system = manualSystem();
   const parts = { consumer: 'c', system, log: silentLog };

@@ -17,7 +17,7 @@ test('a process prefetches at most 64 MB, plus one message per stream', async ()
       limits.push(limit);
       return messages;
     });
-  // The sizes of the messages are unknown until the first reads return.
+  // Until the first reads return, the sizes of the messages are unknown, so few may be prefetched.
   await Promise.all(
     streams.map((stream) => read(stream, [testMessage({ data: Buffer.alloc(10) })])),
   );

@@ -7,7 +7,10 @@ import {
   rewoundTo,
 } from '../../../src/shared/fifo/restore/decide-restore.ts';
 
-/** A message that was numbered at second `at`, after a message from second `previous`. */
+/**
+ * A message that got its sequence number at second `at`. Its predecessor got its number at second
+ * `previous`.
+ */
 const message = (sequence: number, at: number, previous: number, restoredAtMs?: number) => ({
   epoch: 5,
   sequence,
@@ -18,7 +21,10 @@ const message = (sequence: number, at: number, previous: number, restoredAtMs?: 
 });
 type Numbered = ReturnType<typeof message>;
 
-/** Passes messages without remembering them in `recent`, as after many later messages. */
+/**
+ * Advances the cursor past these messages, without adding them to its list of `recent` messages.
+ * This is the state after many later messages have been handled.
+ */
 function passed(before: Cursor, ...all: Numbered[]): Cursor {
   let cursor = before;
   for (const { sequence, source } of all)

@@ -4,14 +4,20 @@ import type { Message } from '../../../src/shared/core/message.ts';
 import { context, fifoProcesses, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { gate } from '../../support/time/manual-system.ts';
 
-/** A message whose key is its stamp. Stamps are in seconds here. */
+/**
+ * A message that was numbered at second `stamp`, which is also its key. Its predecessor was
+ * numbered at second `previous`.
+ */
 const stamped = (seq: number, stamp: number, previous: number) =>
   numbered(seq, {
     'ptk-key': `${stamp}`,
     'ptk-source': `o=aaaaaaaaaaaa n=${seq} t=${stamp * 1e6} p=${previous * 1e6}`,
   });
 
-/** A worker with stream timers and no periodic sweep. The handler of `slowStamp` waits for `finish`. */
+/**
+ * Sets up a worker that revisits a stream only on that stream's timer, and never periodically. The
+ * handler of the message with the key `slowStamp` blocks until the test calls `finish`.
+ */
 function workerWithTimers(slowStamp?: number, sweepAfterMs = 60_000) {
   const { system, process } = fifoProcesses('park');
   const [slow, runs, timersMs] = [gate(), [] as number[], [] as number[]];

@@ -160,7 +160,7 @@ describe('a run', () => {
     const deliver = worker(recording());
     const deliveries = [2, 3, 1].map((number) => deliver(numbered(number), context()));
     await settled(system, Promise.all(deliveries));
-    // The claim, and one commit for each message.
+    // One write takes the stream's lease, and one more commits each message.
     expect(calls.put).toBe(1 + 3);
   });
 

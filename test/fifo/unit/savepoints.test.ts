@@ -21,8 +21,8 @@ import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 /**
- * Sequence numbers 1 to 3 in one transaction. Each handler writes a row and sends a message; that
- * of number 2 then does `second`.
+ * Sets up messages 1 to 3 to be handled in one transaction. The handler writes a row and sends a
+ * message for each. For message 2, it then also calls `second`.
  */
 function setUp(
   second: Handler<InboxContext<SqlTransaction>> = async () => {},

@@ -82,7 +82,10 @@ describe('a failing stream message', () => {
     expect(isAwaitingRedelivery({ ...failing, started: 1, attempts: 0 }, 0)).toBe(false);
   });
 
-  /** Number 2 has failed once and will fail again, and 3 is parked. Sweeps may skip a gap. */
+  /**
+   * Sets up a stream whose message 2 has failed once and will fail again, while message 3 waits in
+   * the database. The consumer is configured to skip missing messages.
+   */
   async function failingOnce() {
     const gaps = {
       ledger: { find: async () => undefined },

@@ -4,7 +4,10 @@ import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 
 const origin = 'aaaaaaaaaaaa';
 
-/** Decides on sequence number 4, after another worker has started a message with stamp 200. */
+/**
+ * Decides what to do with a message that has sequence number 4 and was numbered at time `stamp`.
+ * Another worker has already started a message 4 that was numbered at time 200.
+ */
 function decide(stamp: number, known: Partial<Cursor['source']>, cursor: Partial<Cursor> = {}) {
   const source = { origin, epoch: 5, seq: 3, stamp: 100, head: 200, headSeq: 4, ...known };
   const held = { ...freshCursor(5, 1), last: 3, started: 4, runId: 'a', leaseMs: 9, source };

@@ -17,8 +17,8 @@ import { gate, settled } from '../../support/time/manual-system.ts';
 const nothing = { run: 0, removed: 0, gaps: 0, blocked: 0 };
 
 /**
- * Parks message 2 and the given messages. The worker died after message 1, before it drained the
- * parked messages.
+ * Sets up a stream in which message 2 and the given messages wait in the database. The worker died
+ * after it handled message 1, before it could continue with them.
  */
 async function withUndrainedMessages(...numbers: readonly number[]) {
   const world = fifoProcesses('park');
@@ -204,7 +204,8 @@ describe('a sweep', () => {
     await process({ options })(handle)(numbered(1), context());
     await system.time.advance(60_000);
     const postpone: typeof store.postpone = async (place, dueAtMs) => {
-      // The sweep first postpones the stream by a minute, before it reads the cursor.
+      // Ignores the first call of `postpone`, by one minute, which the sweep makes before it reads
+      // the stream's state.
       if (dueAtMs > system.clock.nowMs() + 60_000) await commands().resume('s');
       return store.postpone(place, dueAtMs);
     };

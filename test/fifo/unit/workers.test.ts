@@ -2,10 +2,13 @@ import { describe, expect, test } from 'vitest';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const upTo = (count: number) => Array.from({ length: count }, (_, index) => index + 1);
-/** A waiting delivery polls its cursor at this interval. */
+/** The interval at which a message that waits for its turn reads the stream's position again. */
 const pollMs = 250;
 
-/** Workers that receive each message at random, in virtual time. A nack costs ten seconds. */
+/**
+ * Sets up workers on a simulated clock. Each message goes to a random worker, and a nacked message
+ * is redelivered after ten seconds.
+ */
 function fleet(options: object, { seed = 1, handlerMs = 5, ordering = false } = {}) {
   let state = seed;
   const random = (below: number) => {

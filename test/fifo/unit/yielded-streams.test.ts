@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
-/** A worker with one slot, which has begun to run 30 parked messages of each stream. */
+/**
+ * Starts a worker with a concurrency of 1, which has begun to handle 30 stored messages of each
+ * stream.
+ */
 async function busyWorker(streams: readonly string[]) {
   const service = virtualService({ redeliverMs: 1_000 });
   const state = { running: 0, peak: 0, handled: [] as string[] };
@@ -49,7 +52,7 @@ test('a stream gets no further turn for each message that is parked while it wai
 test('a short pause starts no stream that has given up its slot', async () => {
   const { service, state, subscription } = await busyWorker(['a', 'b', 'c']);
   subscription.pause();
-  // The intake stops after 250 ms.
+  // A paused subscription stops taking messages after 250 ms.
   await service.advance(260);
   subscription.resume();
   await service.advance(60_000);

@@ -6,7 +6,7 @@ import { connections, recorder } from '../../../support/setups/connected.ts';
 
 const { connectedAnew, backlog } = connections();
 
-/** Only a full batch starts. */
+/** The wait for a batch to fill is so long that, in these tests, only a full batch is handled. */
 const waitMs = 600_000;
 const rows = (count: number, stream?: string) =>
   Array.from({ length: count }, (_, n) => ({ key: `${stream}-${n}`, stream, json: n }));
@@ -50,7 +50,7 @@ describe('the examples of batches', () => {
     expect(inserted).toEqual(rows(3, 's').map(({ key, json }) => ({ insertId: key, json })));
   });
 
-  // The example writes with Firestore's client.
+  // Firestore only, because the example code in this test writes with Firestore's client.
   if (onFirestore)
     test('add up payments, with a receipt for each', async () => {
       const ptk = await connectedAnew();

@@ -16,13 +16,13 @@ const ofStream = (texts: readonly string[], stream: string) =>
   texts.filter((text) => text.startsWith(stream));
 
 /**
- * A service in virtual time. A message's text is its key; one that begins with a letter is in the
- * stream of that letter.
+ * Sets up a batch subscriber on a simulated clock. A message's text is also its key. A text that
+ * begins with a letter, such as `a3`, belongs to the stream with that letter as its name.
  */
 function serviceWith(transaction: boolean, callMs = 5) {
   const service = virtualService({ callMs, redeliverMs: 100 });
   const calls: string[][] = [];
-  /** Of the calls that returned nothing. */
+  /** The texts of the messages in each handler call that succeeded and returned nothing. */
   const handled: string[] = [];
   let process = service.start();
 
@@ -71,7 +71,10 @@ function serviceWith(transaction: boolean, callMs = 5) {
     },
     publish: (texts: readonly string[]) =>
       service.settled(process.ptk.publish('rows', texts.map(outgoing))),
-    /** As another publisher would, with the sequence number that the text ends in. */
+    /**
+     * Delivers messages directly, as if another publisher had sent them. The digits at the end of
+     * each text become the message's sequence number.
+     */
     inject: (texts: readonly string[], keyOf = (text: string) => text) =>
       service.deliver(
         'rows',
@@ -203,7 +206,8 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     calls.length = 0;
     await advance(60_000);
     expect(ofStream(handled, 'a')).toEqual(range(20, 'a'));
-    // The parked messages follow in batches that grow again.
+    // The stored messages that waited behind the failure are handled in batches that double in size
+    // again.
     expect(calls.map(({ length }) => length)).toEqual([1, 2, 4, 8, 2]);
     expect([unacked(), await stored('ptk-parked')]).toEqual([0, []]);
   });

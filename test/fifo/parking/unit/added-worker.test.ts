@@ -3,7 +3,10 @@ import { virtualService } from '../../../support/setups/memory-runtimes.ts';
 
 type Keyed = { readonly key: string };
 
-/** Workers of one subscription. Pub/Sub gives every message to the first worker. */
+/**
+ * Sets up a subscription to which workers can be added. Pub/Sub delivers every message to the first
+ * worker.
+ */
 function fleet(handlerMs: number, options: object, connections = 0) {
   const service = virtualService({ callMs: 2, connections, route: () => 0 });
   const handled: string[] = [];
@@ -46,7 +49,8 @@ describe('an added worker', () => {
   ])('takes streams that wait for %s', async (_, handlerMs, options, connections, each) => {
     const { service, start, publish, sequencesOf } = fleet(handlerMs, options, connections);
     await start();
-    // The first worker gets the heads last, so that the backlog waits in its memory.
+    // Each stream's first message is published last, so that the later messages wait in the first
+    // worker's memory.
     await publish(6, each - 1, 2);
     await publish(6, 1);
     await service.advance(3_000);

@@ -8,7 +8,10 @@ import {
 } from '../../../../src/shared/fifo/parking/decide-wait.ts';
 import type { TurnWait } from '../../../../src/shared/fifo/reconcile/rare-case.ts';
 
-/** A pulled delivery that has just arrived behind a run of its own worker. */
+/**
+ * The default input: a pulled message has just arrived, and the same worker is still handling an
+ * earlier message of its stream.
+ */
 const usual: WaitFacts = {
   holdMs: 2_000,
   nowMs: 0,

@@ -7,7 +7,7 @@ import { virtualService } from '../../../support/setups/memory-runtimes.ts';
 type Keyed = { readonly key: string };
 type Worker = ReturnType<ReturnType<typeof virtualService>['start']>;
 
-/** Workers whose handlers take the time of the message's stream. */
+/** Sets up workers whose handler takes `handlerMs[stream]` milliseconds for each message. */
 function workersWith(handlerMs: Record<string, number>, connections = 0) {
   let target = 0;
   const route = (pulls: number) => Math.min(target, pulls - 1);
@@ -57,12 +57,15 @@ function erase({ firestore, clock }: Worker, key: string) {
 }
 
 describe('a head that waits for the only slot', () => {
-  /** The head is `a9`. */
+  /**
+   * Starts `count` workers. The first worker's only handler slot is taken by a slow message, so
+   * `a9`, the next message of stream `a`, has to wait.
+   */
   async function behindSlowHandler(count: number) {
     const workers = workersWith({ a: 100, slow: 25_000 });
     const first = await workers.start();
     if (count > 1) await workers.start();
-    // Neither worker searches for streams any more.
+    // A new worker searches for waiting streams for a while. After this time, both have stopped.
     await workers.service.advance(70_000);
     await workers.send(0, 'a', [1, 8], 1_500);
     await workers.send(0, 'slow', [1]);
@@ -109,7 +112,7 @@ test('a head that is parked while its stream is queued runs, also if another wor
   await send(1, 'y', [1], 1_400);
   await send(0, 'x', [8, 10], 4_500);
   await send(0, 'x', [11]);
-  // Busy workers do not search.
+  // Keeps both workers busy, because only an idle worker searches for waiting streams.
   await send(0, 'z', [1, 30]);
   await send(1, 'y', [2, 30], 8_000);
   expect(begun).toContain('x11');

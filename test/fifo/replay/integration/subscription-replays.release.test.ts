@@ -5,7 +5,10 @@ import { startEmulator } from '../../../../src/entry/emulator.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { overrideSystemClock, patientSystem } from '../../../support/time/patient-system.ts';
 
-/** A replay waits before its seek. The test decides when a wait ends. */
+/**
+ * A replay waits for a while before it seeks the subscription. This setup lets the test decide when
+ * that wait ends.
+ */
 async function withHeldSeeks({ production } = { production: true }) {
   const seekWaitMs = production ? 15_000 : 5_100;
   const emulator = await startEmulator({ production });
@@ -28,7 +31,10 @@ async function withHeldSeeks({ production } = { production: true }) {
   await ptk.pubsub.createSubscription('orders', 'crm', { retainAckedMessages: true });
   await (await ptk.subscribe('crm', () => {})).close();
 
-  /** Resolves once the replay is stored, to a function that lets the replay finish. */
+  /**
+   * Starts a replay. Once the replay is recorded in the database, resolves to a function that lets
+   * the replay finish.
+   */
   const requestReplay = (agoMs: number) =>
     new Promise<() => Promise<void>>((resolve, reject) => {
       const result = ptk.subscriptions.replay('crm', { from: Date.now() - agoMs });

@@ -5,7 +5,10 @@ import { withReport } from '../../../../src/shared/fifo/replay/decide-progress.t
 const minute = 60_000;
 const replay = { fromMs: 0, atMs: 1, untilMs: 2, hasMessages: false };
 
-/** Each report is a minute, followed by `+` if its worker has received a replayed message. */
+/**
+ * The state of a replay after these progress reports from workers. Each report is the minute at
+ * which it was made, followed by `+` if the worker has received a replayed message.
+ */
 const after = (reports: string, more: Directive) =>
   reports.split(' ').reduce<Directive>(
     (directive, text) => {

@@ -14,7 +14,7 @@ import {
 } from '../../../support/setups/memory-fifo-processes.ts';
 
 const origin = '0123456789ab';
-/** Message n was numbered at second n, so the replay begins with message 2. */
+/** Message n got its sequence number at second n, so a replay from 1.5 s begins with message 2. */
 const stampOf = (seq: number) => seq * 1_000_000;
 const replay = { fromMs: 1_500, atMs: 20_000, untilMs: 30_000 };
 const cancelled = withReplayCancelled({ replay }, 40_000);
@@ -32,7 +32,7 @@ function withoutCursor(early: 'park' | 'nack' = 'park') {
     runs.push(Number(attributes['ptk-seq']));
     state.onRun(Number(attributes['ptk-seq']));
   });
-  /** @returns the verdict on the last message */
+  /** Delivers the messages in turn, and returns the result (ack or nack) of the last delivery. */
   const deliver = async (...messages: (number | Message)[]) => {
     const verdicts = [];
     for (const one of messages)
@@ -50,7 +50,7 @@ function withoutCursor(early: 'park' | 'nack' = 'park') {
 const source = { origin, epoch: 100, seq: 4, stamp: stampOf(4) };
 const afterFour = { ...freshCursor(100, 1), rev: 1, last: 4, started: 4, source };
 
-/** A stream that has handled messages 1 to 4. */
+/** Sets up a stream whose messages 1 to 4 have been handled. */
 async function handledFour(more: Partial<Cursor> = {}, early?: 'nack') {
   const world = withoutCursor(early);
   await world.records.put('c~s', { ...afterFour, ...more }, 'absent', 'forever');
