@@ -15,7 +15,10 @@ async function cli(line: string) {
 }
 const json = async (line: string) => JSON.parse((await cli(`${line} --json`)).lines.join('')).fifo;
 
-/** Streams `down-N` fail with one error, and `bad-N` with another, at their first message. */
+/**
+ * Blocks streams at their first message: those named `down-N` with one error, and those named
+ * `bad-N` with another.
+ */
 async function block(ptk: Toolkit, way: 'subscribe' | 'receive' = 'subscribe', down = 3) {
   const service = { isDown: true, handled: [] as string[] };
   const handle = (message: { text(): string }) => {
@@ -161,7 +164,8 @@ test('a command that gets SIGINT ends with a summary, and can be repeated', asyn
   await block(await connectedAnew(), 'subscribe', 0);
   const lines: string[] = [];
   const others = process.listeners('SIGINT');
-  // The group is printed just before the run begins.
+  // Simulates SIGINT after the first line of output, which the command prints just before it starts
+  // to change streams.
   const print = (line: string) => {
     if (lines.push(line) > 1) return;
     queueMicrotask(() =>

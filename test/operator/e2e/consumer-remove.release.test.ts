@@ -9,7 +9,10 @@ import { placesWith, rawRecordsOf, recordsWith } from '../support/raw-database.t
 const findingsOf = async ({ json }: Stage, consumer: string): Promise<Finding[]> =>
   (await json('doctor')).doctor.findings.filter((one: Finding) => one.consumer === consumer);
 
-/** Two stopped consumers with everything that a consumer stores. One name begins with the other. */
+/**
+ * Sets up two stopped consumers, each with every kind of record that a consumer can store. The name
+ * of one is a prefix of the other's.
+ */
 async function stopped(agoMs: number) {
   const stage = await openStage(agoMs);
   const old = await stage.start({ errorDetails: true });

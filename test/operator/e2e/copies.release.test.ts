@@ -1,4 +1,7 @@
-/** Restored and copied databases. To another project, a database whose services have stopped is a copy. */
+/**
+ * Tests of restored and copied databases. A test simulates a copy by stopping a database's
+ * services, and then opening that database under another project id.
+ */
 
 import { Firestore } from '@google-cloud/firestore';
 import { expect, inject, onTestFinished, test, vi } from 'vitest';
@@ -22,7 +25,7 @@ const backlogOf = ({ emulator, projectId }: Stage) =>
     .map(({ message }) => Buffer.from(message.data).toString())
     .sort();
 
-/** A service of the project `staging`, on the stage's database. */
+/** Starts a service of the project `staging` on the database of the test's original project. */
 function startStaging(stage: Stage, options: ConnectOptions = {}) {
   const { projectId, emulator } = stage;
   const firestore = new Firestore({ projectId, host: emulator.firestore.address, ssl: false });
@@ -30,7 +33,10 @@ function startStaging(stage: Stage, options: ConnectOptions = {}) {
   return stage.service({}, { projectId: 'staging', ...(onFirestore && { firestore }), ...options });
 }
 
-/** Commits a message to the outbox, and leaves it to a relay. */
+/**
+ * Commits a message to the outbox without publishing it, so that only the outbox relay can publish
+ * it.
+ */
 async function store(ptk: Toolkit, topic: string, key: string, more = {}) {
   const publish = (transaction: never) =>
     ptk.publish(topic, { key, text: key, ...more }, { transaction });

@@ -59,7 +59,8 @@ test.each(['key', 'stream'] as const)(
       await ptk.delays.schedule('reminders', marked(marker, { key: name, id: `${name}-c` }), {
         everyMs: 9 * day,
       });
-      // Without a stream, a message is stored as a retry or a copy.
+      // These subscriptions make the toolkit store a message that has no stream, for example as a
+      // retry or a dead letter.
       await ptk.subscribe(`${name}-waits`, () => retry({ delayMs: day }), { topic: name });
       await ptk.subscribe(`${name}-dead`, () => deadLetter('refused', marker), { topic: name });
       const backOff = { seconds: 600 };
@@ -354,7 +355,7 @@ test('a message that its topic has rejected is erased, and is no problem afterwa
   expect([await idsWith(operator, secret), (await stage.cli('status')).code]).toEqual([[], 0]);
 });
 
-// Postgres has no compact streams.
+// Firestore only: Postgres does not support the `compact` mode of numbering a stream.
 if (onFirestore)
   test('a message that a compact counter carries is erased', async () => {
     const stage = await openErasing(0);

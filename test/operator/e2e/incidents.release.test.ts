@@ -1,8 +1,8 @@
 /**
- * For each incident, `doctor` without flags, the other commands and the console name the same
- * cause, and the fix that they offer has one effect. In a search, each incident happens with a
- * shared database and with separate databases, where only the tools on the publisher's database see
- * what the publisher has not sent.
+ * For each incident, `doctor` without flags, the other commands and the console must name the same
+ * cause, and the fix that they offer must take effect once. In `test:search`, each incident runs
+ * both with a shared database and with separate publisher and subscriber databases. With separate
+ * databases, only the tools on the publisher's database can see unsent messages.
  */
 
 import { afterAll, describe, expect, onTestFinished, test } from 'vitest';
@@ -25,7 +25,7 @@ import {
   type Tools,
 } from '../../support/setups/incident-setup.ts';
 
-// Beside a subscriber on Firestore, a separate publisher uses Postgres.
+// Even in the run on Firestore, a publisher with its own database creates a Postgres schema.
 afterAll(dropSchemas);
 
 const stream = "order 17's";
@@ -34,15 +34,16 @@ type Way = (typeof ways)[number];
 const error = 'ECONNREFUSED';
 
 /**
- * Of two variants of an incident, one has separate databases with a subscriber on Firestore, and
- * the other with a subscriber on Postgres.
+ * Chooses the databases for one of the two variants of an incident. One variant uses separate
+ * databases when the subscriber is on Firestore, and the other when it is on Postgres.
  */
 const databasesOf = (isFirstVariant: boolean): Databases =>
   isFirstVariant === onPostgres ? 'shared' : 'separate';
 
 /**
- * On an emulator, `doctor` also checks the subscriptions that its database does not know. At a
- * separate publisher those are another service's, and their findings are left out.
+ * The findings of `doctor`. On an emulator, `doctor` also checks subscriptions that are not
+ * registered in its database. For a publisher with its own database, those subscriptions belong to
+ * another service, so their findings are left out.
  */
 async function findingsOf({ json, hasSubscriber }: Tools): Promise<readonly Finding[]> {
   const findings: Finding[] = (await json('doctor')).doctor.findings;
@@ -52,8 +53,8 @@ async function findingsOf({ json, hasSubscriber }: Tools): Promise<readonly Find
 const textOf = (page: PlainPage) => page.texts('main').join();
 
 /**
- * Asks every tool about a message.
- * @returns the one finding of `doctor`, and the page of the message or its stream
+ * Expects that the commands and the console all report this cause for the message.
+ * @returns the only finding of `doctor`, and the console page of the message or its stream
  */
 async function agreed(
   tools: Tools,
@@ -97,8 +98,8 @@ async function agreed(
 }
 
 /**
- * Applies one fix, waits until it has worked, and then repeats it and the other one, both of which
- * are out of date by then.
+ * Applies a fix by command or by console button, as `way` says, and waits until it has worked. Then
+ * applies it again in both ways, which must do no harm.
  */
 async function fixed(
   stage: Stage,
@@ -124,7 +125,10 @@ const fixesOf = (
 const until = ({ catchUp }: Stage, isDone: () => unknown) =>
   expect.poll(() => catchUp().then(isDone)).toBeTruthy();
 
-/** Nothing is left, and no effect happens again, also after every back-off and due time. */
+/**
+ * Expects that `doctor` finds no problem and that the handlers have made exactly these writes, also
+ * an hour later, when every back-off and delay has ended.
+ */
 async function endsWith(stage: Stage, effects: readonly string[]) {
   await stage.catchUp();
   expect([stage.effects, await findingsOf(stage), (await stage.cli('doctor')).code]).toEqual([
@@ -192,8 +196,8 @@ describe.each(searchSize({ usual: variants.slice(0, 1), search: variants }))(
       }
       await stage.catchUp();
       const finding = await agreedOnLetters(stage, 'conflict', 1, 'pay');
-      // The recommended command only lists: whether the second message should run too is the
-      // operator's decision.
+      // The recommended command only lists the dead letters. The operator must decide whether the
+      // second message should run too.
       await stage.run(finding.command);
       await ptk.settled();
       expect(stage.effects).toEqual(['pay 1000']);
@@ -204,7 +208,7 @@ describe.each(searchSize({ usual: variants.slice(0, 1), search: variants }))(
       await endsWith(stage, ['pay 1000', 'pay 100']);
     });
 
-    // More than a page of the store.
+    // More than the database returns in one page of results.
     const count = 120;
 
     test(`${count} dead letters`, { timeout: 5 * minute }, async () => {
@@ -418,7 +422,10 @@ test('message --retry names the consumers at which a message is failing, and an 
   });
 });
 
-/** Without a relay of its own, closing leaves what a kill right after the commit would. */
+/**
+ * Simulates a publisher that is killed right after its commit: the message is in the outbox, and
+ * was not published.
+ */
 async function diesAfterCommit(stage: Stage, message: Outgoing & { readonly key: string }) {
   const publisher = await stage.startPublisher({ relay: false });
   await userData(publisher, stage.publishesOnPostgres).transaction((transaction) =>
@@ -464,7 +471,10 @@ async function agreedOnLetters(
   return findings[0] as Finding;
 }
 
-/** Follows "Retry all" of the only group up to its confirmation. @returns confirms it */
+/**
+ * Clicks "Retry all" on the only group of dead letters.
+ * @returns a function that submits the confirmation form
+ */
 async function retryAllOf({ page }: Stage) {
   const groups = await page('dead-letters');
   const asked = await groups.submit(groups.formOf('Retry all'));

@@ -1,4 +1,7 @@
-/** What the operator's tools say about streams that another service's database numbers. */
+/**
+ * Tests what the commands and the console report for streams whose sequence numbers come from
+ * another service's database.
+ */
 
 import { expect, test } from 'vitest';
 import { seekCommandFor } from '../../../src/cli/doctor/fixes.ts';
@@ -23,7 +26,10 @@ async function pass({ time }: Stage, service: Toolkit, minutes: number) {
 const publish = (from: Toolkit, text: string, more = {}) =>
   from.publish('orders', { stream, key: text, text, ...more });
 
-/** A message as a publisher with its own database writes it. Stamps are in seconds of the epoch. */
+/**
+ * The attributes of a stream message from a publisher with its own database. `stamp` and `previous`
+ * are the times at which this message and its predecessor were numbered, in seconds after `epoch`.
+ */
 function numbered(epoch: number, seq: number, key: string, stamp: number, previous: number) {
   const micros = (seconds: number) => (seconds === 0 ? 0 : (epoch + seconds * 1_000) * 1_000);
   return {
@@ -218,7 +224,10 @@ test('restored tells later messages of the restore, and recreates missing tasks'
   await expect.poll(() => sources).toEqual([expect.stringMatching(/ r=\d+/)]);
 });
 
-/** A service that has handled `before` and, five minutes later, `after`. */
+/**
+ * Sets up a service that has handled the message `before` and, five minutes later, the message
+ * `after`.
+ */
 async function stageForSeek() {
   const stage = await openStage(12 * minute);
   const billing = await stage.service();

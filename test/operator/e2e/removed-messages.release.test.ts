@@ -6,7 +6,10 @@ import { minute } from '../../support/setups/incident-setup.ts';
 import { control, day, marked, openErasing, secret } from '../support/erase-setup.ts';
 import { placesWith } from '../support/raw-database.ts';
 
-/** The handler declines or postpones a message if its key says so, until `recover`. */
+/**
+ * Sets up a subscription that retains acked messages. Until the test calls `recover`, the handler
+ * dead-letters keys that start with `declined`, and postpones keys that start with `waits`.
+ */
 async function openRetaining(settings: object = {}) {
   const stage = await openErasing(10 * minute);
   const [ptk, operator] = [await stage.start(), await stage.start()];
@@ -202,7 +205,10 @@ test('erasing an ordering key removes the error details of its discarded message
   expect(await placesWith(ptk, secret)).toEqual([]);
 });
 
-/** The key `invoice` has used its only attempt on each of `texts`, and the handler has recovered. */
+/**
+ * Publishes each of `texts` under the key `invoice`. Each fails its only attempt, and then the
+ * handler is fixed.
+ */
 async function openExhausted(...texts: string[]) {
   const stage = await openErasing(10 * minute);
   const ptk = await stage.start();

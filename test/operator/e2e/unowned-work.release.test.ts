@@ -10,7 +10,10 @@ const unownedIn = async ({ json }: Stage, command: string): Promise<Finding[]> =
     what.startsWith('stored work'),
   );
 
-/** `billing` has stopped, with a stored retry, a requested retry and a parked message. */
+/**
+ * Sets up a stopped subscription `billing` that left three things in the database: a scheduled
+ * retry, a dead letter whose retry was requested, and a stream message that waits for its turn.
+ */
 async function stopped(agoMs = 20 * minute) {
   const stage = await openStage(agoMs);
   const old = await stage.start();

@@ -20,7 +20,10 @@ const [key, stream] = ["-it's $1", 'customer 1;'];
 const warning = 'runs after newer ones';
 const price = /handled message that the replay covers runs again.*delayed messages.*can restart/;
 
-/** The project is only in a flag, so a printed command that lacks the flag finds nothing. */
+/**
+ * Runs a command. The project is given only as a flag, and not in the environment, so a printed
+ * command that omits the flag finds nothing.
+ */
 async function run(args: readonly string[]) {
   const { GOOGLE_CLOUD_PROJECT: _, ...variables } = environment();
   const lines: string[] = [];
@@ -42,7 +45,10 @@ const wordsOf = (command: string): string[] =>
     .split('\0')
     .slice(1, -1);
 
-/** The command after a label, or else the recommended command. */
+/**
+ * Extracts the `npx` command that follows `label` in the output, or the recommended command if no
+ * label is given.
+ */
 function commandIn({ text }: { readonly text: string }, label?: string): string {
   const before = label === undefined ? ' {4}' : ` *${label}[^:]*: `;
   const [, command] = new RegExp(`^${before}(npx .*)$`, 'm').exec(text) ?? [];
@@ -64,7 +70,10 @@ async function pageOf(path: string, query: Record<string, string> = {}) {
 
 type Fault = 'throws' | 'refuses' | undefined;
 
-/** A worker of `mirror`, whose handler fails for `key` until it is fixed. */
+/**
+ * Starts a worker for the subscription `mirror`. Its handler fails for `key` until the test calls
+ * `fix`.
+ */
 async function incident(fault: Fault, options: SubscribeOptions = {}, given: ConnectOptions = {}) {
   const ptk = await connectedAnew(given);
   const [handled, service] = [[] as string[], { fault }];
@@ -93,7 +102,10 @@ async function incident(fault: Fault, options: SubscribeOptions = {}, given: Con
         await ptk.publish('events', { key: one, text: '', ...order });
       await ptk.settled();
     },
-    /** Runs a printed replay. The command itself would wait 15 seconds for remote workers. */
+    /**
+     * Performs the replay that a printed command describes, without running the command, which
+     * would wait 15 seconds for other workers.
+     */
     async replay(command: string) {
       const words = wordsOf(command);
       expect(await run([...words, '--dry-run'])).toMatchObject({ code: 0 });
@@ -109,7 +121,10 @@ async function started(...given: Parameters<typeof incident>) {
   return shop;
 }
 
-/** The text of every view that advises or previews the retry of the only dead letter. */
+/**
+ * The text of every console page and command that recommends or previews a retry of the only dead
+ * letter.
+ */
 async function adviceOnLetter(ptk: Awaited<ReturnType<typeof incident>>['ptk']) {
   const [{ id = '' } = {}] = await collected(ptk.deadLetters.list());
   const groups = await pageOf('dead-letters');
@@ -220,7 +235,7 @@ if (onFirestore)
     await replay(command);
     await expect.poll(() => handled).toEqual(['newer', key, 'newer']);
     await expect.poll(() => ptk.deadLetters.count()).toBe(0);
-    // As version 0.6.0 leaves it.
+    // Restores the dead letter's record, because version 0.6.0 leaves it in place after a replay.
     await document.set({ ...letter });
     expect((await cli('message', key)).text).toMatch(/^done (?!.*dead-letters retry)/s);
     expect((await cli('streams status', stream)).text).toContain(
@@ -269,7 +284,10 @@ describe('the hint about an error’s text', () => {
 });
 
 describe('`message KEY` prints the command that runs the message', () => {
-  /** The command, which a refused `--retry` must print too. */
+  /**
+   * Returns the command that `message KEY` prints. Expects that `message --retry` refuses, and
+   * prints the same command.
+   */
   async function commandOf(of: string, label?: string) {
     const refusal = await cli('message --retry', of);
     expect(refusal).toMatchObject({ code: 1 });
@@ -370,7 +388,8 @@ if (onFirestore)
       const check = async (what: string, work: () => Promise<unknown>) => {
         const [services, cursors] = [readsIn('ptk-services'), readsIn('ptk-cursors')];
         await work();
-        // The publisher has a registration too, and a command first checks that there is any.
+        // The 3 extra reads allow for the publisher's own registration, and for the command's first
+        // check that any service is registered.
         expect.soft(readsIn('ptk-services') - services, what).toBeLessThanOrEqual(count + 3);
         expect.soft(readsIn('ptk-cursors') - cursors, what).toBeLessThanOrEqual(10 * count);
       };

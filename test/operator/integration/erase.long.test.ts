@@ -12,12 +12,16 @@ const time = manualTime();
 const { connectedAnew } = connections({ time });
 const [secret, day] = ['SECRET-MARKER-1', 86_400_000];
 
-/** The same ports in a process that dies right after its first write to a message. */
+/**
+ * Wraps the stores to simulate a process that dies right after its first write to a message's
+ * records: every later call throws.
+ */
 function dying<Ports extends object>(ports: Ports, state = { isDead: false }): Ports {
   return new Proxy({} as Ports, {
     get(_, name) {
       const member: unknown = Reflect.get(ports, name);
-      // Every run writes its marks again.
+      // Writes to this store do not count, because each erase repeats them and so would never get
+      // further.
       if (name === 'relayLeases') return member;
       if (typeof member !== 'function')
         return Object(member) === member ? dying(Object(member), state) : member;
@@ -75,7 +79,8 @@ test('an erase that dies after each write ends without the data, and with nothin
       { key: 'gone' },
       { isPreview: false },
     );
-  // Each run repeats the write of a stream's timer, so the last one must live.
+  // Each erase repeats the write of a stream's timer, and would die there. So the last erase must
+  // run on the real store.
   for (let deaths = 0; deaths < 12; deaths++) await erase(dying(store)).catch(() => {});
   expect(await placesWith(ptk, secret)).toEqual([]);
   await erase(store);

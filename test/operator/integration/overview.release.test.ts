@@ -45,7 +45,7 @@ function service(name: string, facts: Partial<SubscriptionRegistration> = {}): P
   return [`ptk-services/${name}`, { v: 1, rev: 1, runId: '', service: about, subscription }];
 }
 
-/** As version 0.2.0 wrote it, unless `more` says otherwise. */
+/** The record of a failed message, in the format of version 0.2.0. `more` overrides its fields. */
 function failed(
   consumer: string,
   key: string,
@@ -110,7 +110,10 @@ const letter = (consumer: string, id: string, more: object = {}): Planted => [
   },
 ];
 
-/** The first message of its queue has failed, and the others wait for it. */
+/**
+ * A stored retry at this position in a queue of messages. The first message has failed, and the
+ * later ones wait for it.
+ */
 const storedRetry = (consumer: string, position: number): RetryRecord => ({
   v: 1,
   rev: 1,
@@ -178,7 +181,8 @@ test('0.2.0 failures hidden by dead letters are “not checked” unless all con
     const { groups, notChecked } = await readProblems({ ...sources, topicsOf });
     return { found: groups.length, notChecked: notChecked.map(({ what }) => what) };
   };
-  // Postgres indexes these failures too.
+  // Only Postgres finds the failure, because its index also covers failures that version 0.2.0
+  // wrote.
   const found = onFirestore ? 0 : 1;
   expect(await problemsWith('a')).toEqual({
     found,
@@ -229,7 +233,7 @@ test('each subscription has its counts, and what cannot be counted is not 0', as
     parked('billing', 3),
     parked('old', 4),
     failed('old', 'long ago', 60),
-    // The record that the store check leaves behind is no subscription's.
+    // The database health check leaves this record behind. It belongs to no subscription.
     failed('ptk-check', 'probe', 60),
     delayed('a', 'billing-topic'),
     delayed('b', 'projects/shop-1/topics/billing-topic', 'releasing'),
@@ -381,7 +385,7 @@ test('with 50 busy subscriptions each page stays within 300 reads, problems incl
   });
 });
 
-// On Postgres a migration creates every index.
+// Firestore only: on Postgres, an index cannot be missing, because the migration creates them all.
 if (onFirestore)
   test('without the new indexes those counts are unknown, and the list still has a failing message', async () => {
     const isOld = ({ fields }: { fields: readonly { fieldPath: string }[] }) =>

@@ -32,7 +32,7 @@ test('an outage fires the alert on blocked streams, also across a handover, and 
   const first = await startWorker(ports[0]);
   const { query } = await startPrometheus(ports);
   const values = async (expression: string) => (await query(expression)).map(({ value }) => value);
-  /** Pending alerts too. */
+  /** Lists the alerts in Prometheus, both firing and pending. */
   const alerts = async () =>
     (await query('ALERTS')).map(({ labels: { alertname, alertstate, subscription = '' } }) =>
       `${alertname} ${alertstate} ${subscription}`.trim(),
@@ -44,7 +44,7 @@ test('an outage fires the alert on blocked streams, also across a handover, and 
     await time.advance(minute);
   };
 
-  // The control: no alert while messages are handled.
+  // First checks that no alert fires while messages are handled successfully.
   await publish(1);
   await polled(() => values('sum(ptk_message_latency_count)')).toEqual([40]);
   await polled(() => values('ptk_subscription_blocked')).toEqual([0]);
@@ -56,7 +56,7 @@ test('an outage fires the alert on blocked streams, also across a handover, and 
   expect(await values('ptk_subscription_blocked')).toEqual([40]);
   expect(await values('sum(ptk_handler_duration_count{outcome="failed"})')).toEqual([40]);
 
-  // The first worker's exporter is still scraped.
+  // Prometheus continues to scrape the first worker's metrics endpoint after this close.
   await first.close();
   await polled(() => values('ptk_subscription_blocked')).toEqual([Number.NaN]);
   const second = await startWorker(ports[1]);

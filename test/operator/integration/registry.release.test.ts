@@ -38,7 +38,7 @@ async function operator(variables: Record<string, string> = {}) {
   return runtime;
 }
 
-/** The exit code, and the lines. */
+/** Runs a `delay` command, and returns its exit code followed by the lines that it printed. */
 async function delay(args: readonly string[], variables: Record<string, string> = environment()) {
   const lines: string[] = [];
   return [
@@ -144,7 +144,8 @@ test('repair gives each service a task in its own queue, for its own release', a
   await emulator().time.advance(2 * minuteMs);
   expect(tasks()).toEqual([]);
   const queues = keys.map((key) => ({ queue: `${queueOf(projectId)}-${key}`, state: 'running' }));
-  // A command on Postgres has the server's clock, by which these entries are not a minute old.
+  // Uses the API instead of the CLI. On Postgres, the CLI uses the server's clock, by which these
+  // delayed messages are less than a minute old.
   expect(await (await (await operator()).delays.commands()).repair()).toMatchObject({
     queues,
     rearmed: 2,
@@ -203,7 +204,8 @@ test('a release that fails is stored with its cause until it succeeds, and repai
       /^"call-17": the release to .*calls failed .*NOT_FOUND; check that the topic exists$/,
     ),
   ]);
-  // A message that waits in the database has no queue to show.
+  // A delayed message that waits in the database has no Cloud Tasks queue, so the output must name
+  // none.
   expect(lines.join()).not.toContain('ptk-tick');
   const { store } = await operator();
   expect(await (await store()).inspect.begin().delayById('call-17')).toMatchObject({
@@ -311,7 +313,8 @@ test('a stored retry that a push service has not run in time is a problem', asyn
 
 test('skip is not offered for a dead letter that has just been published again', async () => {
   const ptk = await connectedAnew();
-  // The first message is published before the subscription exists, so only `orders` has a copy.
+  // Message 1 is published before the subscription `billing` exists, so only the subscription
+  // `orders` receives it.
   await createSubscription(ptk, 'orders');
   await ptk.publish('orders', { key: '1', stream: 's', text: 'x' });
   const [first] = emulator().pubsub.messages(`projects/${ptk.projectId}/subscriptions/orders`);
@@ -348,7 +351,7 @@ test('skip is not offered for a message that was published to another topic than
   await ptk.subscribe('billing', () => {}, { topic: 'orders', fifo: { startAt: 1, holdMs: 0 } });
   await ptk.publish('later', { stream: 's', key: '1', text: 'x' });
   const [counter] = (await (await (await operator()).store()).inspect.begin().counters('', 1)).rows;
-  // As a delay function passes on a later message that is due.
+  // Simulates the delay function, which forwards message 2 to the consumer's topic when it is due.
   const attributes = {
     'ptk-key': '2',
     'ptk-stream': 's',

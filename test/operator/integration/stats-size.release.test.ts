@@ -54,7 +54,7 @@ test('subscriptions beyond the first page of the overview are included', async (
   expect(stats.subscriptions.map(({ blocked }) => blocked)).toEqual(Array(60).fill(1));
 });
 
-// Postgres has no compact streams.
+// Firestore only: Postgres does not support the `compact` mode of numbering a stream.
 if (onFirestore)
   test('messages that the counters of compact streams carry count as outbox entries', async () => {
     const { plant, sources, store } = open();
@@ -80,7 +80,7 @@ if (onFirestore)
     });
   });
 
-// On Postgres a migration creates every index.
+// Firestore only: on Postgres, an index cannot be missing, because the migration creates them all.
 if (onFirestore)
   test('a count whose index is missing is NaN, and has no gauge', async () => {
     const { plant, sources, store } = (

@@ -23,7 +23,10 @@ async function blockStream(ptk: Toolkit, name = 'crm') {
   await ptk.settled();
 }
 
-/** An SDK's meter, and a collection that returns the values of one gauge. */
+/**
+ * Creates an OpenTelemetry meter, and a `collect` function that returns the current values of one
+ * gauge.
+ */
 function collector() {
   const { meter, reader } = sdk();
   const collect = async (name = 'ptk.subscription.blocked') =>
@@ -74,7 +77,8 @@ test('stats counts what waits for each subscription of the database, from any pr
 test('the process that handles a subscription knows at once when it last did, and every process sees a pause', async () => {
   const worker = await connectedAnew();
   await worker.subscribe('crm', () => {}, { topic: 'orders' });
-  // The registry may have the first message, but gets the second only minutes later.
+  // Two messages, because the time of the first may be saved to the database at once. The time of
+  // the second is saved only minutes later, so until then only this process knows it.
   for (const key of ['a', 'b']) {
     await time.advance(10_000);
     await worker.publish('orders', { key, text: '' });
@@ -172,7 +176,7 @@ test('unpublished outbox entries are counted, and the age of the oldest is repor
   expect(await collect('ptk.outbox.oldest_age_seconds')).toEqual([120]);
 });
 
-// On Firestore, Cloud Tasks releases the message without a relay.
+// Postgres only: on Firestore, Cloud Tasks publishes the delayed message without the outbox relay.
 if (!onFirestore)
   test('a delayed message that nothing releases is overdue from its due time', async () => {
     const { meter, collect } = collector();

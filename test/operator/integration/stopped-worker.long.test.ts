@@ -58,7 +58,7 @@ test('a stopped worker is shown, and is an error in every tool once a message wa
   const why = 'no worker pulls it from the emulator, where 1 message waits';
   for (const command of ['status', 'doctor'])
     expect(await run(command)).toEqual({ code: 1, text: expect.stringContaining(why) });
-  // Only another command may advise running `status`.
+  // `doctor` may advise running `status`, but `status` must not advise running itself.
   expect((await run('doctor')).text).toContain('npx pubsub-toolkit status');
   expect((await run('status')).text).not.toContain('npx pubsub-toolkit status');
   expect(await row()).toMatchObject({

@@ -130,7 +130,8 @@ test('a stream command in an idle receiver starts no handler during a pause', as
   const attributes = { 'ptk-key': 'b', 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '2' };
   expect(await post(await served(listener), pushBody(attributes))).toBe(204);
   await operator.subscriptions.pause('crm');
-  // The receiver's copy of the pause is outdated, and no push makes it read the pause.
+  // Lets the receiver's cached pause state become outdated. No push arrives that would make it read
+  // the state again.
   await emulator().time.advance(10_000);
   await worker.streams.skip('crm', 's', 1);
   expect(got).toEqual([]);

@@ -1,4 +1,7 @@
-/** `status`, `doctor`, the console, `stats()` and the gauges, on a database in each waiting state. */
+/**
+ * Tests what `status`, `doctor`, the console, `stats()` and the gauges report for each state in
+ * which a message can wait.
+ */
 
 import { expect, test } from 'vitest';
 import type { Finding } from '../../../src/cli/doctor/facts.ts';
@@ -24,7 +27,10 @@ const [minute, hour] = [60_000, 3_600_000];
 const none = { retrying: 0, queued: 0, parked: 0, delayed: 0, deadLetters: 0, blocked: 0 };
 type Counts = typeof none;
 
-/** The first word of a key says what the handler does. */
+/**
+ * Throws for keys that start with `fails`, postpones those that start with `waits`, and
+ * dead-letters those that start with `dies`.
+ */
 function handle({ key }: { readonly key: string }) {
   if (key.startsWith('fails')) throw new Error('down');
   if (key.startsWith('waits')) return retry({ delayMs: hour });
@@ -54,7 +60,7 @@ async function startShop(options: Pick<Options, 'retry' | 'fifo'> = {}) {
     );
     await ptk.settled();
   };
-  /** Makes the next message of a stream the first of a new epoch. */
+  /** Recreates a stream's counter, so that its next message starts a new numbering (epoch). */
   const recreateCounter = async (stream: string) => {
     await publish([`${stream}-old`], { stream });
     await storedIn(ptk, 'streams').clear();
@@ -76,7 +82,9 @@ type WaitingState = {
   enter(shop: Awaited<ReturnType<typeof startShop>>): Promise<unknown>;
   readonly counts: Partial<Counts>;
   readonly isPaused?: true;
-  /** The cause of each finding, or else its subject. */
+  /**
+   * For each problem that must be reported: its cause, or what it is about if it has no diagnosis.
+   */
   readonly findings: readonly string[];
 };
 
@@ -195,7 +203,7 @@ const states: WaitingState[] = [
   },
 ];
 
-// On Postgres, commands do not follow manual time.
+// Firestore only: on Postgres, a CLI command uses the real time instead of the test's clock.
 if (onFirestore)
   states.push({
     name: 'a queue is overdue, because its worker has stopped',
@@ -319,7 +327,7 @@ test.each([
   async (first, level, why) => {
     const { ptk, publish } = await startShop();
     await publish([first, ...numbered(3)], inKey);
-    // On Postgres, only the console follows manual time.
+    // On Postgres, only the console sees this advance. CLI commands use the real time.
     await time.advance(30 * minute);
     await ptk.settled();
     const page = await fetchPage(`${await consoleOf(ptk)}message?key=next-2`);

@@ -5,7 +5,10 @@ import { minute, openStage, type Stage } from '../../support/setups/incident-set
 
 export const [secret, control] = ['SECRET-MARKER-1', 'CONTROL-MARKER-2'];
 export const day = 1_440 * minute;
-/** Stored outside its record, in two chunks on Firestore. */
+/**
+ * A text so large that it is stored separately from its message's record, in two chunks on
+ * Firestore.
+ */
 export const large = (marker: string): string => `${marker} `.repeat(70_000);
 
 export const marked = (marker: string, more: object = {}) =>
@@ -15,7 +18,10 @@ export const failing = (message: { text(): string }): never => {
   throw new Error(`cannot handle ${message.text().slice(0, 20)}`);
 };
 
-/** One consumer for each way in which a message of `orders` is stored. */
+/**
+ * Subscribes to `orders` several times, so that a message gets stored in every way that the toolkit
+ * has.
+ */
 export async function subscribeAll(ptk: Toolkit, ran: string[]): Promise<void> {
   const topic = 'orders';
   await ptk.subscribe('done', (message) => void ran.push(message.key), { topic });

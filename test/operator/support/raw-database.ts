@@ -12,8 +12,8 @@ function textOf(value: unknown): string {
 }
 
 /**
- * Every document of every collection, or every column of every table, as text. It is read without
- * the toolkit. A place has the name of its table.
+ * Reads every document of every collection, or every column of every table, as text, without using
+ * the toolkit. Each result's `place` is the name of the Postgres table, also on Firestore.
  */
 export async function rawRecordsOf(ptk: Project): Promise<RawRecord[]> {
   return onPostgres ? inPostgres(schemaOf(ptk.projectId)) : inFirestore(ptk.firestore);
@@ -44,13 +44,16 @@ async function inPostgres(schema: string): Promise<RawRecord[]> {
   return (await Promise.all(tables.rows.map(read))).flat();
 }
 
-/** A task holds its message in base64, where a marker has one of three forms. */
+/**
+ * The marker text and its three possible base64 encodings, which depend on its offset. A task
+ * stores its message in base64.
+ */
 const formsOf = (marker: string): string[] => [
   marker,
   ...['', '.', '..'].map((lead) => btoa(lead + marker).slice(4, -4)),
 ];
 
-/** The records that hold a marker of at least 12 characters. */
+/** The records that contain the marker text, which must have at least 12 characters. */
 export const recordsWith = async (ptk: Project, marker: string): Promise<RawRecord[]> =>
   (await rawRecordsOf(ptk)).filter(({ text }) => formsOf(marker).some((one) => text.includes(one)));
 

@@ -5,7 +5,10 @@ import {
   registrationsOf,
 } from '../../../src/operator/names/decide-consumers.ts';
 
-/** Later rows were seen later. */
+/**
+ * Pairs of subscription and consumer name. The later a pair is listed, the more recently it was
+ * seen.
+ */
 const registered = (
   [
     ['orders', 'billing'],

@@ -74,7 +74,8 @@ describe('the diagnosis of a message', () => {
     run: record({ state: 'failed', failure, ...changes }),
   });
 
-  // Each case: what is stored; "cause level action"; more of the diagnosis.
+  // Each case has a title, the stored records, the expected "cause level action" as one string, and
+  // optionally further expected fields of the diagnosis.
   test.each<[string, Partial<MessageFacts>, string, object?]>([
     ['published, and not delivered', {}, 'undelivered waiting'],
     [

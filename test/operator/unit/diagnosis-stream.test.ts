@@ -8,7 +8,7 @@ const nowMs = 100_000_000;
 const minute = 60_000;
 const ago = (minutes: number) => nowMs - minutes * minute;
 
-/** A consumer that finished sequence numbers 1 to 3 of epoch 100, so many minutes ago. */
+/** The stored position of a consumer that finished messages 1 to 3 of a stream `minutes` ago. */
 const at3 = (changes: Partial<Cursor> = {}, minutes = 20): Stored<Cursor> => ({
   record: { ...freshCursor(100, 1), last: 3, started: 3, ...changes },
   version: 'v',
@@ -42,7 +42,10 @@ const delay = (changes: Partial<DelayFacts> = {}): DelayFacts => ({
   writtenAtMs: ago(20),
   ...changes,
 });
-/** Sequence numbers up to 9 are assigned, and 5 has been parked for 20 minutes. */
+/**
+ * Diagnoses a stream in which, by default, messages up to 9 are numbered, and message 5 has waited
+ * in the database for 20 minutes.
+ */
 const diagnosisOf = (changes: Partial<StreamFacts>) =>
   diagnose({
     of: 'stream',
@@ -73,7 +76,8 @@ const announcing = (seq: number, untilMs: number) => ({
   lowest: parked(5, { source: { ...source, late: { seq, untilMs } } }),
 });
 
-// Each case: what is stored; "cause level actions"; more of the diagnosis.
+// Each case has a title, the stored records, the expected "cause level actions" as one string, and
+// optionally further expected fields of the diagnosis.
 const cases: [string, Partial<StreamFacts>, string, object?][] = [
   [
     'is running',
