@@ -19,7 +19,9 @@ const handoffMs = 30_000;
 function setUp() {
   const parts = sequencing(databases, manual);
   const compact: typeof parts.sequencer = (more) => parts.sequencer({ mode: 'compact', ...more });
-  /** Assigns sequence numbers to the drafts, like a publisher that dies before it publishes. */
+  /**
+   * Assigns sequence numbers to the messages, like a publisher that dies before it publishes them.
+   */
   const abandoned = (...drafts: ReturnType<typeof draft>[]) =>
     Promise.all(
       drafts.map(compact({ publisher: { publish: () => Promise.reject(down) } }).publish),

@@ -10,14 +10,14 @@ const db = firestoreClient(emulator.firestore.address, 'shop');
 const { inspect, streams } = firestoreStore(db, patientSystem.clock);
 afterAll(() => db.terminate().then(emulator.close));
 
-/** An entry in a stream, and an entry without a stream. */
+/** Two outbox entries in this state: one in a stream, and one without a stream. */
 const entries = (key: string, state: string, fields = {}): Planted[] => [
   [`ptk-outbox/${key}`, { v: 1, key, state, stream: 's', ...fields }],
   [`ptk-outbox/~${key}`, { v: 1, key: `~${key}`, state, stream: '', ...fields }],
 ];
 const rejected = ['b', 'd', '~b', '~d'];
 
-// Every form in which a released version has stored an entry that is not pending.
+// Stores finished outbox entries in every format that a released version has written.
 beforeAll(() =>
   writeDocuments(db, [
     ...['a1', 'a2', 'a3', 'c'].flatMap((key) => entries(key, 'published', { nextAttemptAt: null })),

@@ -33,7 +33,10 @@ const denied = () =>
 const down = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 const later = { delayMs: 3_600_000, text: 'later' };
 
-/** A database, and processes on it. None runs timers. */
+/**
+ * Creates a database, and factories for processes that use it. The processes run no background
+ * timers.
+ */
 function setUp() {
   const { projectId, client } = databases.open();
   const project = { projectId, firestore: client() };
@@ -87,7 +90,8 @@ function setUp() {
 }
 
 /**
- * Makes a runtime relay from now on, without the timers that would do the work before `close` does.
+ * Turns on publishing from the outbox for a running process, without starting the background
+ * timers, which would publish the messages before `close` does.
  */
 const relaying = <R extends { readonly config: object }>(runtime: R): R =>
   Object.assign(runtime.config, { relays: true }) && runtime;
@@ -216,7 +220,7 @@ describe('a task that its publisher did not create', () => {
     expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
   });
 
-  // Nothing tells a Postgres for tests from a real one.
+  // Firestore only: the toolkit can recognize an emulated Firestore, but not a test Postgres.
   if (onFirestore)
     test('is not created on Google Cloud from an emulator’s data', async () => {
       const { shop, start } = setUp();
@@ -260,7 +264,8 @@ describe('a process of another service', () => {
     expect(await fieldsIn('outbox')).toEqual(before);
     expect(leases.filter(({ runId, restMs }) => runId || restMs)).toEqual([]);
 
-    // More than one page of denied entries is due before this one.
+    // Puts more than a page of entries that the relay may not publish before the one entry that it
+    // may.
     await owner.commit(
       'orders',
       ...Array.from({ length: 100 }, (_, index) => ({ key: `k${index}`, text: 'k' })),

@@ -12,7 +12,7 @@ const file = new URL('../../../terraform/firestore.indexes.json', import.meta.ur
 const indexes = checkIndexes(JSON.parse(readFileSync(file, 'utf8')));
 
 type Query = (streams: StreamStore) => Promise<unknown>;
-/** Every query of the sequencer and of the relay. */
+/** Every Firestore query that is used to number messages and to publish them from the outbox. */
 const queries: [string, Query][] = [
   ['streams with due entries', (streams) => streams.dueStreams(5)[Symbol.asyncIterator]().next()],
   ['pending entries of a stream', (streams) => streams.pending('s', 10)],

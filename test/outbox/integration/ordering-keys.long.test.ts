@@ -28,7 +28,10 @@ async function withTopic(options?: ConnectOptions) {
   return ptk;
 }
 
-/** Without the copies that a relay may publish. */
+/**
+ * The keys that have reached the topic, in order, without duplicates that the outbox relay may have
+ * published.
+ */
 const arrived = () => [...new Set(waitingKeys('orders'))];
 
 test('an ordering key keeps the order of the calls and lists of a transaction', async () => {

@@ -13,7 +13,10 @@ const databases = await firestoreDatabases();
 
 type Inner = StreamStore<Transaction>;
 
-/** Only the required members, as methods that work only with the original `this`. */
+/**
+ * A user's own store. It has only the required methods, and they fail if called without their
+ * `this`.
+ */
 class OwnStore implements Inner {
   readonly #inner: Inner;
   constructor(inner: Inner) {

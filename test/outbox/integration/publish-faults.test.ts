@@ -16,7 +16,7 @@ const manual = manualSystem();
 const system = patient(manual);
 const databases = await firestoreDatabases(manual.time);
 const setUp = outboxTopics(databases, system);
-/** Lets the back-off after a first failure pass. */
+/** Advances the clock past the back-off that follows a first failure. */
 const backOff = () => manual.time.advance(1_000);
 
 /** Faults reported in practice, tested with the real Pub/Sub and Firestore clients. */

@@ -137,7 +137,8 @@ describe('a list of delayed messages', () => {
     expect(tasks()).toHaveLength(190);
   });
 
-  // A stream without sequence numbers comes from the low-level outbox, which only Firestore has.
+  // Firestore only: the test needs a stream without sequence numbers, which only the low-level
+  // outbox creates, and that outbox does not support Postgres.
   if (!onPostgres)
     test('loses only the message that is refused for good', async () => {
       const ptk = await connectedAnew();

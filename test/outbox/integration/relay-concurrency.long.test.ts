@@ -92,8 +92,8 @@ describe.each(['of 100 streams', 'of one stream', 'without a stream'] as const)(
         return (await entries()).filter(({ state }) => state === 'pending').length;
       };
       expect(await pendingAfter(options.relayLeaseMs - 1)).toBeGreaterThan(0);
-      // A claim that was in flight at the kill may be applied later, and then holds its stream for
-      // a full lease from that moment.
+      // A request for a stream's lease that was in flight at the kill may be applied later. The
+      // stream is then locked for a full lease duration from that moment.
       await expect.poll(() => pendingAfter(options.relayLeaseMs)).toBe(0);
       await expect.poll(() => [...new Set(receivedKeys())].toSorted()).toEqual(keys.toSorted());
     });

@@ -11,7 +11,7 @@ const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 const relayLeaseMs = 5_000;
 const options = { relayLeaseMs };
-/** Ignores later errors from the pass of a relay that the test has killed. */
+/** Ignores later errors from the unfinished work of a relay that the test has killed. */
 const abandoned = (pass: Promise<unknown>) => void pass.catch(() => {});
 const never = () => new Promise<never>(() => {});
 

@@ -39,7 +39,10 @@ function setUp(time: 'real time' | 'manual time') {
   return { ...parts, passes, running, strict: parts.sequencer({ topicOrder: 'strict' }) };
 }
 
-/** Records a relay's idle periods. The relay starts a new watch for each period. */
+/**
+ * Wraps a store to record when the outbox relay is idle. The relay starts a new database watch each
+ * time that it becomes idle.
+ */
 function withIdlePeriods(store: StreamStore) {
   const rests: { isAnswered: boolean; isOver: boolean }[] = [];
   const watch: StreamStore['watch'] = (fromMs, onNext, onError) => {
@@ -66,7 +69,7 @@ function withIdlePeriods(store: StreamStore) {
   };
 }
 
-/** Polls, and meanwhile runs the timers that are due without moving manual time. */
+/** Polls `read`. Meanwhile it runs the timers that are already due, without advancing the clock. */
 const withoutTimePassing = <T>(read: () => T) =>
   expect.poll(() => manual.time.settled().then(read));
 
@@ -217,7 +220,7 @@ describe('a running relay', () => {
       publisher.published.flatMap(({ topic, message }) =>
         topic === 't' ? [message.attributes['ptk-key']] : [],
       );
-    // The length of a stream's turn.
+    // The relay works on one stream for this long before it turns to the others.
     await manual.time.advance(1_000);
     await withoutTimePassing(() => keys().sort()).toEqual(['alone', 'k1']);
   });

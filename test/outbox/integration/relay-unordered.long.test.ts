@@ -10,7 +10,7 @@ const manual = manualSystem();
 const databases = await firestoreDatabases(manual.time);
 const down = new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 const options = { relayLeaseMs: 5_000 };
-/** Ignores later errors from the pass of a relay that the test has killed. */
+/** Ignores later errors from the unfinished work of a relay that the test has killed. */
 const abandoned = (pass: Promise<unknown>) => void pass.catch(() => {});
 
 function setUp() {

@@ -124,7 +124,8 @@ describe('send', () => {
     await expect.poll(() => delayed(ptk)).toMatchObject([{ dueAtMs }, { dueAtMs }]);
   });
 
-  // Such streams come from the low-level outbox, which exists for Firestore alone.
+  // Firestore only: streams without sequence numbers come from the low-level outbox, which does not
+  // support Postgres.
   if (onFirestore)
     test('continues a stream that began without sequence numbers, to any topic', async () => {
       const ptk = await connectedAnew();
@@ -190,7 +191,8 @@ describe('send', () => {
     expect(await delayed(ptk)).toContainEqual(
       expect.objectContaining({ id: 'orders/mails/k>0', state: 'pending' }),
     );
-    // Before the first connection closes the clients.
+    // Closes this connection now, because the first connection owns the clients and will close
+    // them.
     await ptk.close();
   });
 });

@@ -1,6 +1,6 @@
 /**
- * Real: publishers, relays and Google's clients, all in this process. Emulated: Pub/Sub and
- * Firestore.
+ * Setup for outbox tests. Publishers, outbox relays and Google's clients are real, and run in this
+ * process. Pub/Sub and Firestore are emulated.
  */
 
 import { type Message, PubSub, type Subscription } from '@google-cloud/pubsub';

@@ -5,7 +5,10 @@ import { stamped } from '../../../src/shared/core/publishing.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** Stamps a draft without type checks, like a caller in plain JavaScript. */
+/**
+ * Converts a user's input to the message that would be published. It skips type checks, like a
+ * caller in plain JavaScript.
+ */
 const published = (draft: object) => stamped(draft as never, manualSystem());
 const textOf = (draft: object) => Buffer.from(published(draft).data).toString();
 const malformed = (reason: string) =>

@@ -9,7 +9,10 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** Fake ports that record each method call and never respond. */
+/**
+ * Creates fake dependencies, such as stores and publishers, that record each method call and never
+ * respond.
+ */
 function watched() {
   const calls: string[] = [];
   const port = <T>(name: string) =>

@@ -11,7 +11,10 @@ const data = Buffer.from('x');
 const malformed = (reason: RegExp) =>
   expect.objectContaining({ code: 'MALFORMED_MESSAGE', message: expect.stringMatching(reason) });
 
-/** The attributes of a draft stamped at the start of 2026, when the manual clock starts. */
+/**
+ * The attributes with which this message would be published at the start of 2026, when the test's
+ * clock starts.
+ */
 const attributesOf = (draft: Omit<Draft, 'data'>) =>
   stamped({ data, ...draft }, manualSystem()).attributes;
 

@@ -28,7 +28,10 @@ async function fleetOf(size: number) {
   return { start, advance, settled, keys, all, at, load, cost };
 }
 
-/** A fleet whose relays all stand by, and a writer without a relay. */
+/**
+ * Starts `size` processes, and publishes until their outbox relays stop reacting to each write
+ * (standby). Adds a `writer` process that has no relay.
+ */
 async function busyFleetOf(size: number) {
   const fleet = await fleetOf(size);
   await fleet.load(5, (key) => commit(fleet.at(0), key, 's'));
