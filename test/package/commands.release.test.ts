@@ -88,7 +88,10 @@ const uses: readonly (readonly [string, string])[] = [
   ['help', '0: Usage: pubsub-toolkit'],
 ];
 
-/** `test/cli/` tests every command. These commands depend most on the contents of the archive. */
+/**
+ * Outside `test:search`, only the commands that depend most on the archive's files run here.
+ * `test/cli/` tests every command.
+ */
 const usual = uses.filter(([line]) => /^(demo|doctor|migrate|plan)\b/.test(line));
 
 test.each(searchSize({ usual, search: uses }))(

@@ -81,7 +81,7 @@ test('dev runs without optional packages, and loses nothing to a late sink, a ki
     await first.prints(`ptk-route-${name} delivered key=order-1/paid orderingKey=order-1 attempt=`);
   expect(await first.stop('SIGINT')).toEqual({ code: 0, signal: null });
 
-  // Billing has no route in this run, and the URL of mail has changed.
+  // Restarts `dev` without the route to `/billing`, and with a changed URL for `/mail`.
   const second = startDev(folder, '--json', route('/mail?v=2'));
   await second.prints('a route that was not given');
   await second.prints('{"dev":');

@@ -4,12 +4,13 @@ import { tmpdir } from 'node:os';
 import { delimiter, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 
-/** The time limit of an installation or a build. It only ends a hang. */
+/** The time limit of an installation or a build. It is so long that only a hang reaches it. */
 export const installMs = 900_000;
 
 /**
- * A package manager needs this machine's registry, proxy and certificates, but no setting of this
- * run or of the developer's own cloud project and database.
+ * The environment for a package manager. It keeps this machine's npm registry, proxy and
+ * certificates, and omits the settings of this test run and of the developer's own cloud project
+ * and database.
  */
 export function machineVariables() {
   const excluded =
@@ -27,7 +28,10 @@ export function freshProject() {
   const folder = mkdtempSync(join(tmpdir(), 'fresh-'));
   writeFileSync(join(folder, 'package.json'), '{ "private": true, "type": "module" }');
 
-  /** @returns what the command prints; if it fails, the error has all its output */
+  /**
+   * Runs a command in the project, and returns its output. If the command fails, the error contains
+   * all its output.
+   */
   const run = ([command = '', ...args]: readonly string[], env = {}): Promise<string> =>
     promisify(execFile)(command, args, {
       cwd: folder,

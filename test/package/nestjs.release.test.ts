@@ -67,7 +67,8 @@ beforeAll(async () => {
     writeFileSync(join(folder, name), JSON.stringify(json));
   cpSync(join(root, 'examples/nestjs'), join(folder, 'src'), { recursive: true });
   await runPrinted(installStep);
-  // The repository's compiler is several times faster than the version that ts-jest needs.
+  // Compiles with this repository's TypeScript, which is several times faster than the version that
+  // is installed for ts-jest.
   await run([process.execPath, join(root, 'node_modules/typescript/bin/tsc')]);
 }, installMs);
 afterAll(async () => {

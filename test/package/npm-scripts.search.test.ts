@@ -5,8 +5,8 @@ import { root } from './installed.ts';
 import { emptyFolder, run } from './toolchain.ts';
 
 /**
- * The package's own scripts, around a build that only leaves a file: the real one needs the
- * registry.
+ * Uses the package's real npm scripts, except for `build`, which here only writes a file. The real
+ * build would need the npm registry.
  */
 test('npm builds in a checkout, for an archive and for a git URL, and runs no script where either is installed', async () => {
   const { name, version, scripts } = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'));

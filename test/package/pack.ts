@@ -13,7 +13,7 @@ declare module 'vitest' {
 
 let archive: string | undefined;
 
-/** Packs once, for all projects of a test run. */
+/** Runs `npm pack` once, for all Vitest projects of a test run. */
 export default function setup(project: TestProject): () => void {
   archive ??= pack(root, mkdtempSync(join(tmpdir(), 'packed-')));
   project.provide('archive', archive);

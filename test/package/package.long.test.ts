@@ -55,7 +55,8 @@ describe.each(tried)('installed beside the %s of Google’s clients that it allo
         types: ['node'],
         strict: true,
         noEmit: true,
-        // Each further checker would resolve the clients' types again.
+        // One type checker, because each additional one would resolve the types of Google's clients
+        // again.
         checkers: 1,
         allowImportingTsExtensions: true,
         // TypeScript 7 reports errors in the declarations of the oldest clients.

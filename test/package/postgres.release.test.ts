@@ -13,7 +13,7 @@ import { installed, root } from './installed.ts';
 afterAll(dropSchemas);
 const programs = join(import.meta.dirname, 'programs');
 
-/** What a program prints, or why it failed. */
+/** Runs a program, and returns its output, or the reason why it failed. */
 const run = (cwd: string, ...args: string[]): Promise<string> =>
   promisify(execFile)(process.execPath, args, { cwd }).then(
     ({ stdout }) => stdout.trim(),

@@ -9,7 +9,7 @@ type Service = {
   readonly args?: readonly string[];
   readonly env?: Readonly<Record<string, string>>;
   readonly isUnwrapped?: boolean;
-  /** The emulator's production mode, in which pushes need a token. */
+  /** Whether the emulator runs in production mode, in which pushes need a token. */
   readonly production?: boolean;
   /** Registers a step of the clean-up. By default, the steps run after the current test. */
   readonly defer?: (close: () => Promise<void>) => void;

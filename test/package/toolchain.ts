@@ -7,7 +7,10 @@ import { onTestFinished } from 'vitest';
 
 const { PATH, HOME } = process.env;
 
-/** Without the variables of this run, such as NODE_OPTIONS and npm's own. */
+/**
+ * Runs a command without the environment variables of this test run, such as NODE_OPTIONS and those
+ * that npm sets.
+ */
 export const run = (cwd: string, [command = '', ...args]: readonly string[], env = {}) =>
   promisify(execFile)(command, args, {
     cwd,

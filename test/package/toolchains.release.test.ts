@@ -12,7 +12,7 @@ test('Jest runs tests on the emulator with its default settings', async () => {
   writeFileSync(join(folder, 'package.json'), '{}');
   copyFileSync(join(programs, 'jest.spec.cjs'), join(folder, 'shop.test.js'));
   copyFileSync(join(programs, 'jest-application.spec.cjs'), join(folder, 'application.test.js'));
-  // The time limit only ends a hang.
+  // Jest's time limit is raised so far that only a hang reaches it.
   const { stderr } = await run(folder, [
     process.execPath,
     'node_modules/jest/bin/jest.js',
