@@ -73,7 +73,7 @@ test.each(['DEDUP_KEY', 'FIFO_EARLY'])(
 test('an interrupt ends every process, even if only the example gets it', { timeout }, async () => {
   const example = start([...script, '--dedup', 'redis']);
   await expect.poll(example.output, { timeout }).toContain('Publishing');
-  // The example, Redis, the emulator and four deployables.
+  // The seven processes are the example, Redis, the emulator and four of the toolkit's services.
   expect(example.processes().length).toBeGreaterThanOrEqual(7);
   example.child.kill('SIGINT');
   expect(await example.exitCode).toBe(130);
