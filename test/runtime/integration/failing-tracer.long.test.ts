@@ -15,7 +15,10 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** Methods that replace those of the SDK. */
+/**
+ * Faulty methods that replace those of the OpenTelemetry SDK's tracer provider, span processor and
+ * context manager.
+ */
 type Faults = {
   readonly provider?: object;
   readonly processor?: object;

@@ -11,8 +11,8 @@ const { emulator, connectedAnew, backlog } = connections({ time });
 const ofPosition = /^ptk-(stream|seq|epoch|source|origin-time)$/;
 
 /**
- * Publishes `incoming`, whose handler publishes the messages of `mailsOf` and fails once. Resolves
- * to the attributes of all that it published.
+ * Publishes `incoming`. Its handler publishes the messages that `mailsOf` returns, and then fails
+ * on its first attempt. Resolves to the attributes of every message that the handler published.
  */
 async function forwarded(incoming: Outgoing, mailsOf: (message: Delivered) => Outgoing[]) {
   const ptk = await connectedAnew();
@@ -70,7 +70,8 @@ describe.each([
     const mails = await forwarded(incoming, ({ attributes }) =>
       ['a', 'b'].map((id) => ({ text: '', attributes: { ...attributes, 'ptk-cancel': id } })),
     );
-    // In a stream, the second attempt would have published nothing.
+    // Each cancellation is published by both handler attempts. Had they been given sequence
+    // numbers, the second attempt would have published nothing.
     expect(mails.map((one) => one['ptk-cancel']).sort()).toEqual(['a', 'a', 'b', 'b']);
     expect(new Set(mails.map((one) => one['ptk-key'])).size).toBe(2);
   });

@@ -8,7 +8,7 @@ import { takeOverSystemTimers } from '../../support/time/patient-system.ts';
 
 const hourMs = 3_600_000;
 const mostReadsADay = 2_000;
-/** Shorter than any timeout of the store. */
+/** The step by which the clock advances. It is shorter than every database timeout. */
 const stepMs = 2_000;
 
 test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
@@ -23,7 +23,10 @@ test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
   onTestFinished(() => queries.mockRestore());
   const emulator = await startEmulator({ time });
   const ptk = await openToolkit({ projectId: 'shop', emulator, log: silentLog }, {});
-  /** Time stands still while a query is under way, so none times out. */
+  /**
+   * Counts the database reads during `ms`. The clock stands still while a query runs, so no query
+   * times out.
+   */
   const readsIn = async (ms: number) => {
     const before = emulator.firestore.documentReads();
     for (let passedMs = 0; passedMs < ms; passedMs += stepMs) {
@@ -45,7 +48,7 @@ test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
   await use(ptk);
   await readsIn(hourMs / 6);
   const reads = await readsIn(hourMs);
-  // Without any read, the timers would not have run.
+  // Zero reads would mean that the background timers never ran, and that the test measured nothing.
   expect(reads).toBeGreaterThan(0);
   expect(24 * reads).toBeLessThanOrEqual(mostReadsADay);
 });

@@ -16,7 +16,10 @@ import { until } from '../../support/time/until.ts';
 
 const databases = await firestoreDatabases();
 
-/** A runtime on a store with more members than Firestore's, as a SQL store has them. */
+/**
+ * Starts the toolkit on a Firestore store that is extended by `more`, to simulate the additional
+ * methods of a SQL store.
+ */
 function runtimeOn(
   program: Program,
   more: Partial<Store<unknown>>,

@@ -51,7 +51,7 @@ const ended = async (name: string, count = 1) => {
   return spans(name);
 };
 
-/** The names of a span's ancestors and its own. */
+/** The path from the root span to this span, as `root > parent > span`. */
 function lineOf(span: ReturnType<typeof spans>[number] | undefined): string {
   const parent = exporter
     .getFinishedSpans()
@@ -167,7 +167,8 @@ describe('one trace', () => {
       JSON.stringify(all.map(({ attributes, events, status }) => [attributes, events, status])),
     ).not.toContain('secret');
     const about = { traceId: all[0]?.spanContext().traceId };
-    // A dead letter is logged after its copy is on the topic, so its retry may end first.
+    // The log lines about messages. A dead letter is logged only after it was published to the
+    // dead-letter topic, so its retry may finish before that line appears.
     const ofMessages = () => lines.filter(([fields]) => 'messageId' in fields);
     await expect.poll(ofMessages).toMatchObject([
       [about, 'handler failed'],
@@ -205,8 +206,8 @@ describe('one trace', () => {
     onTestFinished(async () => {
       await subscription.close();
       await google.close();
-      // The option turns tracing on for the whole process, which other test files share. The way
-      // back is missing from the declarations.
+      // `enableOpenTelemetryTracing` turns tracing on for the whole process, which other test files
+      // share. The function that turns it off again has no type declaration.
       Reflect.get(googleTracing, 'setGloballyEnabled')(false);
     });
     await inTrace('theirs', () => google.topic('orders').publishMessage({ json: {} }));

@@ -73,7 +73,7 @@ export async function pushFleet({
   }
   const { subscriptions } = service.start({ cpu: 'requests' }).ptk;
 
-  /** Pushes the messages of each lane one after another. */
+  /** Pushes the lists concurrently, and the messages within each list one after another. */
   const pushAll = (lanes: readonly (readonly object[])[]) =>
     Promise.all(
       lanes.map(async (lane) => {
@@ -88,7 +88,7 @@ export async function pushFleet({
     tasks,
     pushAll,
     reads: () => workers.reduce((sum, { reads }) => sum + reads, 0),
-    /** Pushes the messages during a pause, and resumes. */
+    /** Pauses the subscription, pushes the messages, and resumes the subscription. */
     async resumeWith(lanes: readonly (readonly object[])[]): Promise<void> {
       await service.settled(subscriptions.pause('orders'));
       await service.advance(11_000);
@@ -96,7 +96,7 @@ export async function pushFleet({
       await service.advance(3_000);
       await service.settled(subscriptions.resume('orders'));
     },
-    /** @returns the time until so many handlers have ended */
+    /** Advances the clock until `count` handler calls have ended, and returns the elapsed time. */
     async msUntilEnded(count: number): Promise<number> {
       for (let ms = 0; ms < 600_000; ms += 100) {
         if (state.ended >= count) return ms;

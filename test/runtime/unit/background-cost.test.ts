@@ -86,7 +86,7 @@ describe('idle processes', () => {
 });
 
 describe('a fleet', () => {
-  /** Each message asks for one retry. */
+  /** Starts `size` workers. Their handler asks for one retry of each message, and then succeeds. */
   async function fleet(size: number) {
     const service = virtualService();
     const workers = Array.from({ length: size }, () => service.start());
@@ -125,7 +125,7 @@ describe('a fleet', () => {
     const requestsOf = async (size: number) => {
       const one = await fleet(size);
       const [first, ...others] = one.workers.map(({ ptk }) => ptk) as [Toolkit, ...Toolkit[]];
-      // The workers learn from the first records which of them runs such work.
+      // A warm-up, during which the workers settle which of them does this background work.
       for (const ptk of [first, ...others.slice(0, 3)]) await cause(one, ptk);
       const { calls } = await costOf(one.workers, () => cause(one, first));
       return calls.filter((what) => what.includes('ptk-delays')).length;

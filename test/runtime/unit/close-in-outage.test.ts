@@ -9,7 +9,10 @@ describe.each([
   { delivery: 'push', stream: undefined },
   { delivery: 'push', stream: 's' },
 ])('a handler that finishes in an outage ($delivery, stream: $stream)', ({ delivery, stream }) => {
-  /** A worker that has given the message back, and still retries the write of its record. */
+  /**
+   * Sets up a worker whose handler has succeeded during a database outage. The worker has returned
+   * the message to Pub/Sub, and keeps trying to record it as handled.
+   */
   async function finishedInOutage() {
     const service = virtualService();
     const position = stream && { 'ptk-stream': stream, 'ptk-seq': '1', 'ptk-epoch': '1' };

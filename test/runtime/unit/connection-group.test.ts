@@ -4,7 +4,10 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 
 const bug = new Error('my own bug');
 
-/** Waits for a connection that stays busy, after its handler has failed so often. */
+/**
+ * Calls `settled` on a connection that never becomes idle, and reports `failures` identical handler
+ * failures.
+ */
 function settledAfter(failures: number): Promise<void> {
   const group = createConnectionGroup();
   const connection = {

@@ -12,7 +12,7 @@ const demanding = {
 };
 const tooShort = { DEDUP_LEASE_MS: '70000', DEDUP_TTL_SECONDS: String(daySeconds) };
 
-/** The fifo function beside a subscription with these settings. */
+/** Starts the `fifo` function for a subscription with the settings in `metadata`. */
 async function started(metadata: object, variables: Record<string, string>, lookUpStatus?: number) {
   const service = virtualService({ metadata });
   const { documents, settled, lookUps, warnings } = service;
@@ -41,7 +41,9 @@ async function started(metadata: object, variables: Record<string, string>, look
     stored,
     handled,
     changes: () => warnings.filter((text) => text.includes('this instance uses')),
-    /** The lease and the TTL of the record that a new message gets. */
+    /**
+     * Pushes a new message, and returns the lease duration and the TTL of its deduplication record.
+     */
     async lifetimes(from?: string) {
       expect(await push(`m${handled.length}`, {}, from)).toBe(204);
       const expireAt = stored('ptk-dedup').at(-1)?.expireAt as { toMillis(): number };

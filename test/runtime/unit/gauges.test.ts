@@ -21,7 +21,7 @@ const stats: FullStats = {
   nowMs: 0,
 };
 
-/** Workers of one database. */
+/** Sets up workers that share one database. */
 function fleet() {
   const system = manualSystem();
   const relayLeases = memoryRecordStore<RelayLease>(system.clock);

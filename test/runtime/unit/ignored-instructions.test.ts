@@ -52,7 +52,7 @@ describe('a publisher', () => {
 
   test.each<[Outgoing, string[]]>([
     ...messages,
-    // `send` passes these on to the delay function.
+    // No warning is expected, because `send` passes these attributes on to the delay function.
     [{ delayMs: 5, attributes: { 'ptk-target': 'audit', 'ptk-delay-id': 'a' } }, []],
   ])('that sends %j from a handler warns %j', async (message, texts) => {
     const { ptk, settled, advance, warned } = started();

@@ -4,7 +4,10 @@ import { envelope, numbered } from '../../support/clients/pushes.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 import { gate } from '../../support/time/manual-system.ts';
 
-/** Two large pushes fit the budget, and three do not. */
+/**
+ * With this size, two pushes fit within the receiver's limit on bytes in progress, and three do
+ * not.
+ */
 const padding = Buffer.alloc(11_000_000, 'x');
 const declared = { 'content-length': String(padding.length + 1_000) };
 const padded = (body: object) => ['{"padding":"', padding, `",${JSON.stringify(body).slice(1)}`];

@@ -44,7 +44,7 @@ test.each([
   void push(receiver, stream ? numbered(1) : envelope('a')).then(onStatus);
   await service.advance(2_000);
   expect(handle).toHaveBeenCalledOnce();
-  // As with a Firestore client that was terminated, no call is answered any more.
+  // From now on, no database call gets a response, as after the Firestore client is terminated.
   worker.afterCall = () => new Promise(() => {});
   void worker.ptk.close();
   await service.advance(4_000);

@@ -5,7 +5,7 @@ import { virtualService } from '../../support/setups/memory-runtimes.ts';
 const [notFound, denied, exhausted, unavailable, unauthenticated] = [5, 7, 8, 14, 16];
 const minuteMs = 60_000;
 
-/** A process that starts while look-ups fail. */
+/** Starts a process while requests for its subscription's settings fail. */
 function inOutage(
   failure: number | 'hang' = exhausted,
   world: Parameters<typeof virtualService>[0] = {},
@@ -29,7 +29,10 @@ function inOutage(
       service.lookUps.failure = answer;
       await service.advance(2 * minuteMs);
     },
-    /** @returns a function that pushes from a subscription, and gives the status */
+    /**
+     * Starts a push receiver. Returns a function that sends it a push from the named subscription,
+     * and resolves to the HTTP status.
+     */
     async receiver() {
       const { fetch } = await service.settled(ptk.receive('orders', handle, { token: 'platform' }));
       return async (from = 'orders') => {

@@ -120,7 +120,8 @@ describe('the paths in a validation error', () => {
 describe('a schema that throws', () => {
   const fail = async () => Promise.reject(new TypeError('secret'));
 
-  // Vitest fails the run on the unhandled rejection that Zod's own `validate` causes.
+  // Calling Zod's own `validate` would leave an unhandled rejection here, for which Vitest fails
+  // the run.
   test.each<[string, StandardSchema]>([
     ['Zod', z.string().refine(fail)],
     ['Zod 3', z3.string().refine(fail)],
