@@ -69,7 +69,7 @@ export async function startShopCloud(faults: FaultPlan = { seed: 1, rules: [] })
         },
         retryPolicy: { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 5 } },
       }),
-    /** As Cloud Scheduler calls. */
+    /** Posts to the URL with an OIDC token, as Cloud Scheduler does. */
     call: async (url: string, claims = { audience: token.audience, email: token.account }) =>
       fetch(url, {
         method: 'POST',

@@ -8,9 +8,12 @@ import { type Effect, type Planned, type Run, verdictOf } from './verdict.ts';
 export type ServerlessOptions = {
   readonly messages: number;
   readonly seed: number;
-  /** `tasks`: a queue, and no schedule. `tick`: a schedule, and no queue. */
+  /**
+   * What wakes the service for background work: a Cloud Tasks queue (`tasks`), or only a scheduled
+   * request (`tick`).
+   */
   readonly wake: 'tasks' | 'tick';
-  /** An instance is ended after about so many effects. */
+  /** The approximate number of handled messages after which an instance is ended. */
   readonly endEvery: number;
   readonly onProgress?: (effects: number) => void;
   readonly onLine?: (line: string, instance: number) => void;
@@ -25,12 +28,14 @@ const rules: readonly FaultRule[] = [
 const groupSize = 10;
 const publishers = 4;
 const tickMs = 3_000;
-/** A killed instance leaves Firestore's locks behind for a minute. */
+/**
+ * How long the run may make no progress. A killed instance can keep Firestore's locks for a minute.
+ */
 const stuckMs = 240_000;
 
 /**
- * Runs a service on the freezing host, in production mode and over TLS, and ends its
- * instances at random.
+ * Runs a service on a simulated Cloud Run that freezes instances between requests, and ends
+ * instances at random. The emulator runs in production mode, behind TLS.
  */
 export async function runServerless(options: ServerlessOptions) {
   const { messages, seed, wake, endEvery, onLine, onProgress } = options;
@@ -63,7 +68,10 @@ export async function runServerless(options: ServerlessOptions) {
         .map(({ message }) => Buffer.from(message.data).toString()),
     );
 
-  /** Half of the messages are in streams, of which each publisher has five. */
+  /**
+   * Creates a publisher's next message. Half of the messages go to one of the publisher's five
+   * streams.
+   */
   const messageOf = (publisher: number) => {
     const key = `order-${planned.length}`;
     const stream = random() < 0.5 ? `customer-${publisher}-${Math.floor(random() * 5)}` : undefined;
@@ -136,7 +144,8 @@ export async function runServerless(options: ServerlessOptions) {
       killed: host.exits.filter(({ sent: signal }) => signal === 'SIGKILL').length,
       /** Instances that had not exited 10 s after SIGTERM. */
       overran: host.exits.filter(({ overran }) => overran).length,
-      // `connect` checks the queue if it may.
+      // The calls that IAM denied. `connect` tries to read its queue's settings but does not need
+      // that permission, so those denials are ignored.
       denied: emulator
         .permissionsDenied()
         .filter(({ permission }) => permission !== 'cloudtasks.queues.get'),

@@ -2,7 +2,8 @@ import { createServer } from 'node:http';
 import { json } from 'node:stream/consumers';
 import { connect, retry } from 'pubsub-toolkit';
 
-// The service of `run.ts`. Each effect is a new document, so a message that runs twice leaves two.
+// The service that `run.ts` starts. Each handler run writes a new document, so a message that runs
+// twice leaves two documents.
 
 const ptk = await connect();
 const db = ptk.firestore;

@@ -11,7 +11,10 @@ export type Run = { run: string; attempt: number; atMs: number };
 /** The service's `retry.minMs`. */
 const backOffMs = 1_500;
 
-/** @param sent the keys of the messages whose handlers' `send` has reached its topic */
+/**
+ * Compares the planned messages with what the handlers did.
+ * @param sent the keys of the messages whose handler called `send`, and whose sent message arrived
+ */
 export function verdictOf(
   planned: readonly Planned[],
   effects: readonly Effect[],

@@ -8,8 +8,8 @@ import { type HostOptions, startFreezingHost } from '../../support/servers/freez
 import { queue, startShopCloud, subscriptionOf, token } from '../cloud.ts';
 
 /**
- * The serverless examples of the manual, without an emulator variable, and without CPU between
- * requests.
+ * Sets up the manual's serverless examples as in production: no environment variable names an
+ * emulator, and the process gets no CPU between requests.
  */
 async function started() {
   const cloud = await startShopCloud();

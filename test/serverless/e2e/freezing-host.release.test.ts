@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { type HostOptions, startFreezingHost } from '../../support/servers/freezing-host/host.ts';
 import { hangMs } from '../../support/time/until.ts';
 
-/** `/hold` is answered at SIGUSR2. */
+/** A server that answers requests to `/hold` only when it receives SIGUSR2. */
 const program = `
 const held = [];
 process.on('SIGUSR2', () => held.splice(0).forEach((answer) => answer()));
@@ -32,7 +32,10 @@ async function start(options: Partial<HostOptions> = {}) {
   };
 }
 
-/** What the operating system says, on Linux and elsewhere. */
+/**
+ * Whether the operating system reports the process as stopped. Uses `/proc` on Linux, and `ps`
+ * elsewhere.
+ */
 const isStopped = (pid: number) =>
   existsSync('/proc/self/stat')
     ? readFileSync(`/proc/${pid}/stat`, 'utf8').includes(') T ')

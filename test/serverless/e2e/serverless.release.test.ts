@@ -14,7 +14,8 @@ test.each(
   }),
 )(
   'woken by %s, %i messages survive instances that are frozen and ended',
-  // The run itself ends after four minutes without progress.
+  // The timeout can be this long because `runServerless` gives up after four minutes without
+  // progress.
   { timeout: 3_600_000 },
   async (wake, messages) => {
     const result = await runServerless({ messages, seed, wake, endEvery });
