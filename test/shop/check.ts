@@ -1,9 +1,12 @@
-// Compares the business tables with what the customers ordered. It imports nothing, and sees none of
-// the toolkit's state.
+// Compares the shop's own tables with what the customers ordered. This module imports nothing, and
+// sees none of the toolkit's state.
 
 export type Order = { readonly id: string; readonly customer: string };
 
-/** Lists of order ids are in the sequence in which the service wrote them. */
+/**
+ * The contents of the shop's tables. Each list of order ids is in the sequence in which the service
+ * wrote them.
+ */
 export type Tables = {
   readonly orders: readonly string[];
   /** The payment provider's own records. */
@@ -18,7 +21,10 @@ export type Tables = {
 };
 
 export type Expected = {
-  /** Each customer's orders in sequence. */
+  /**
+   * The orders that the shop accepted. Each customer's orders are in the sequence in which they
+   * were placed.
+   */
   readonly accepted: readonly Order[];
   /** The orders that were in the orders table before its restore, and not after it. */
   readonly rolledBack: ReadonlySet<string>;
@@ -47,7 +53,8 @@ export function check(tables: Tables, expected: Expected): Record<FaultName, str
     for (const id of ids) faults.push([name, id]);
   };
   const stored = new Set(tables.orders);
-  // A rolled-back order may be missing or late anywhere, but must not happen twice either.
+  // The orders that must be complete. An order that a database restore removed may be missing or
+  // late in any table, but still must not be processed twice.
   const due = accepted.filter(({ id }) => stored.has(id) || !rolledBack.has(id));
   const dueIds = due.map(({ id }) => id);
   const known = new Set([...accepted.map(({ id }) => id), ...stored, ...rolledBack]);

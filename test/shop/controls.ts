@@ -3,8 +3,9 @@ import { blockStream } from './incidents/bad-messages.ts';
 import type { Stage } from './stage.ts';
 import { idsIn, readTables } from './tables.ts';
 
-// Each control damages the running shop so that one count of the check must be above 0. A control
-// that blocks a stream has its own customer, so that all controls can run in one shop.
+// Controls prove that the final check can fail: each one damages the running shop on purpose, so
+// that the check must report one kind of fault. A control that blocks a stream has its own
+// customer, so that all controls can run in one shop.
 
 const toolkit = 'npx pubsub-toolkit';
 const block = (stage: Stage, customer: string) => blockStream(stage, customer, () => 'unavailable');
@@ -20,10 +21,13 @@ async function skipOrder(stage: Stage, customer: string) {
   return bad;
 }
 
-/** How many orders a control leaves unpaid for good. */
+/** How many orders stay unpaid after each kind of deliberate damage. */
 export const unpaidAfter: Readonly<Partial<Record<FaultName, number>>> = { lost: 1, stuck: 2 };
 
-/** They run in this order: `outOfOrder` retries every dead letter, which would undo `lost`. */
+/**
+ * For each kind of fault, a function that causes it on purpose. They must run in this order,
+ * because `outOfOrder` retries every dead letter, which would undo `lost`.
+ */
 export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unknown>>> = {
   /** A replay handles paid orders again. */
   async duplicated(stage) {

@@ -7,7 +7,8 @@ import { postgres } from 'pubsub-toolkit/postgres';
 const { DATABASE_URL, DATABASE_SCHEMA } = process.env;
 const pool = new pg.Pool({ connectionString: DATABASE_URL, query_timeout: 30_000 });
 pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
-// It publishes nothing, and may not publish what is in billing's outbox.
+// This service publishes nothing, and has no permission to publish the messages in billing's
+// outbox, so its outbox relay is turned off.
 const database = postgres(pool, { schema: DATABASE_SCHEMA });
 const ptk = await connect({ database, relay: false });
 

@@ -11,8 +11,8 @@ export type ServiceName = keyof Shop['environments'];
 const timePattern = /\d{4}-\d\d-\d\dT[\d:.]+Z/;
 
 /**
- * The person on call, with a shell in the project. They run only what `doctor` has printed or the
- * backup page gives, and one command per incident.
+ * Simulates the person on call, who has a shell in the project. They may run only commands that
+ * `doctor` has printed or that docs/recovery.md gives, and only one command per incident.
  */
 export function createOperator(
   environments: Shop['environments'],
@@ -39,7 +39,10 @@ export function createOperator(
       );
     });
 
-  /** Runs any command. Only a control may call this directly. */
+  /**
+   * Runs any shell command, without the limits of `recover`. Only the deliberate damage in
+   * `controls.ts` may call this directly.
+   */
   async function shell(service: ServiceName, command: string): Promise<string> {
     say(`${service} $ ${command}`);
     const { code, stdout, stderr } = await execute(service, 'sh', ['-c', command]);
@@ -86,7 +89,7 @@ export function createOperator(
       return found as T;
     },
 
-    /** The backup page's `restored` command, with a seek to this time. */
+    /** The `restored` command from docs/recovery.md, with `seekTo` as the time to seek to. */
     restoredCommand(seekTo: Date): string {
       const command = ofBackupPage.find(
         (one) => one.includes(' restored') && timePattern.test(one),
@@ -95,7 +98,11 @@ export function createOperator(
       return command.replace(timePattern, seekTo.toISOString());
     },
 
-    /** @throws Error for an incident's second command, or one that the operator cannot know */
+    /**
+     * Runs the one command that should end an incident.
+     * @throws Error if the incident already had a command, or if neither `doctor` nor
+     *   docs/recovery.md gives this command
+     */
     async recover(incident: string, service: ServiceName, command: string): Promise<string> {
       const withoutTime = (text: string) => text.replace(timePattern, '');
       const isKnown =

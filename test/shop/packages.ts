@@ -41,7 +41,8 @@ export function install(version: Version): Project {
   writeFileSync(join(folder, 'package.json'), '{ "type": "module" }');
   for (const file of services) copyFileSync(join(root, file), join(folder, basename(file)));
   if (version === '0.3.0') {
-    // 0.3.0 lacks these options, so the services gain them with the upgrade.
+    // Removes the options that version 0.3.0 does not support. The services gain them with the
+    // upgrade.
     remove(join(folder, 'billing.mjs'), /^ *timeoutMs:.*\n/m);
     remove(join(folder, 'orders.mjs'), /(?<=delays\.cancel.*), \{ transaction \}/);
   }

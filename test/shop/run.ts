@@ -28,9 +28,10 @@ const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = 
 };
 
 /**
- * Runs the shop through all incidents, or through the named controls.
+ * Runs the shop through all incidents, or through the deliberate damage that `controlNames`
+ * selects.
  * @returns the ids of the orders with each fault, and what else went wrong
- * @throws Error if an incident did not happen, or one command did not end it
+ * @throws Error if an incident did not happen, or if a single command did not end it
  */
 export async function runShop({ controlNames, ...options }: RunOptions) {
   const hasControls = controlNames.length > 0;
@@ -79,13 +80,17 @@ export async function runShop({ controlNames, ...options }: RunOptions) {
   }
 }
 
-/** What is wrong at the end, apart from the business tables. */
+/**
+ * Lists the problems at the end of a run that the shop's tables do not show, such as findings of
+ * `doctor`, crashed processes and denied permissions.
+ */
 async function complaintsOf({ operator, services, added, cloud, say }: Stage): Promise<string[]> {
   const complaints: string[] = [];
   for (const name of ['orders', 'billing', 'shipping'] as const)
     for (const { what, why, deadLetters } of await operator.doctor(name)) {
       const text = `doctor on ${name}: ${what}: ${why}`;
-      // docs/recovery.md: these are the messages that a restore has rolled back.
+      // These dead letters are expected: they are the messages that a database restore has rolled
+      // back (docs/recovery.md).
       if (/^(sequenceReused|oldEpoch)$/.test(deadLetters?.reason ?? '')) say(text);
       else complaints.push(text);
     }

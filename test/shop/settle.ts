@@ -7,9 +7,9 @@ import { readTables } from './tables.ts';
 const patienceMs = 180_000;
 
 /**
- * Waits until nothing is missing and every copy has been delivered, or until nothing has changed for
- * `patienceMs`. The check then shows what is missing.
- * @param unpaid how many orders are missing because of controls
+ * Waits until every order is complete and every duplicate has been delivered, or until nothing has
+ * changed for `patienceMs`. The final check then shows what is missing.
+ * @param unpaid how many orders stay incomplete because of deliberate damage
  */
 export async function settle(stage: Stage, unpaid: number): Promise<void> {
   const { pubsub } = stage.cloud.emulator;

@@ -10,7 +10,10 @@ export type StageOptions = {
   readonly orders: number;
   readonly seed: number;
   readonly instances: ShopPlan['instances'];
-  /** The project that the services start from, and the one that the operator works in. */
+  /**
+   * The installation that the services start from. `current` is the one with today's version, which
+   * the operator uses.
+   */
   readonly first: Project;
   readonly current: Project;
   readonly say: (text: string) => void;
@@ -21,7 +24,10 @@ const reminderDelayMs = 20_000;
 /** Only a hang takes this long. A killed process can hold Firestore's locks for a minute. */
 const hangMs = 300_000;
 
-/** The running shop, its operator, and what the check needs to know of the incidents. */
+/**
+ * Starts the shop and its simulated operator, and records what the final check must know about the
+ * incidents.
+ */
 export async function openStage(options: StageOptions) {
   const { orders, seed, instances, first, current, say, onLine } = options;
   const shop = await startShop({
@@ -74,7 +80,7 @@ export async function openStage(options: StageOptions) {
       planned += count;
       return shop.customers.placeMany(count);
     },
-    /** An order that the caller places itself. */
+    /** Creates an order without placing it. The caller places it. */
     newOrder(customer?: string) {
       planned += 1;
       return shop.customers.newOrder(customer);
@@ -84,7 +90,10 @@ export async function openStage(options: StageOptions) {
 
 export type Stage = Awaited<ReturnType<typeof openStage>>;
 
-/** @throws Error unless an incident has really happened */
+/**
+ * Checks that a simulated incident really had the effect that `what` describes.
+ * @throws Error if `isSo` is false
+ */
 export function confirm(isSo: boolean, what: string): void {
   if (!isSo) throw new Error(`the run does not show that ${what}`);
 }

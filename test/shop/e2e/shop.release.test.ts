@@ -9,7 +9,8 @@ test('all orders survive kills, an upgrade, an outage, bad messages and two rest
   timeout: 3_600_000,
 }, async () => {
   const { code, output, lastLine } = await testShop('--orders', String(orders));
-  // Two migrations, the outage, two bad messages and two restores.
+  // The operator needs seven commands: for two migrations, the outage, two bad messages and two
+  // restores.
   expect(lastLine, output).toBe(
     `{"shop":{"orders":${orders},"lost":0,"duplicated":0,"outOfOrder":0,"early":0,"stuck":0,"commands":7}}`,
   );

@@ -7,8 +7,9 @@ import { isBlock } from './outage.ts';
 const attempts = 5;
 
 /**
- * Places an order that the payment API mistreats, and a second one behind it.
- * @returns doctor's finding, once the stream is blocked and the mistreatment has ended
+ * Places an order for which the payment API misbehaves as `mistreat` says, and a second order of
+ * the same customer.
+ * @returns the finding of `doctor`, once the stream is blocked and the API behaves normally again
  */
 export async function blockStream(stage: Stage, customer: string, mistreat: FaultOf) {
   const [bad, next] = [stage.newOrder(customer), stage.newOrder(customer)];
@@ -22,7 +23,8 @@ export async function blockStream(stage: Stage, customer: string, mistreat: Faul
   await stage.until(`${customer} is blocked`, async () =>
     (await blockedCustomers(stage)).includes(customer),
   );
-  // A crash can use up an attempt before its call.
+  // Allows two calls fewer than attempts, because a crash can use up an attempt before the payment
+  // API is called.
   confirm(calls >= attempts - 2, `the order of ${customer} was retried`);
   const finding = await stage.operator.diagnose('billing', `the block of ${customer}`, (findings) =>
     findings.find((one) => isBlock(one) && one.stream === customer),

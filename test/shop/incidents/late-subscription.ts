@@ -9,7 +9,8 @@ export async function addSubscription(stage: Stage): Promise<void> {
     subscriptions: { loyalty: { topic: 'orders' } },
     schema: 'ptk_billing',
   });
-  // No order is under way, so every later one must earn its points.
+  // No order is in progress now, so the new loyalty service must award points for every later
+  // order.
   stage.expected.pointsFrom = customers.accepted.length;
   const env = () => ({ ...forService, DATABASE_URL: databases.urlOf('billing') });
   const loyalty = createService({ name: 'loyalty', count: stage.isSmall ? 1 : 2, env, onLine });

@@ -39,7 +39,8 @@ export async function restores(stage: Stage): Promise<void> {
 
 async function backUp({ cloud, current, databases }: Stage, database: Database) {
   const file = join(current.folder, `${database}.dump`);
-  // An operator reads the backlog's age in Cloud Monitoring, and adds a margin.
+  // The publish time of the oldest unacked message. A real operator would read the backlog's age in
+  // Cloud Monitoring, and add a margin.
   const backlogStartMs = subscriptionsOf[database]
     .flatMap((name) => cloud.emulator.pubsub.messages(subscriptionOf(name)))
     .reduce(

@@ -28,7 +28,8 @@ async function upgradeService(stage: Stage, name: ServiceName): Promise<void> {
   const replace = async (old: Instance | undefined) => {
     await service.launch(current.folder);
     if (old) await service.retire(old);
-    // A busy receiver of 0.3.0 may never exit, and is then killed. No other process is excused.
+    // A busy push receiver of version 0.3.0 may ignore SIGTERM, and is then killed. For any other
+    // process, that is a failure.
     if (name === 'billing' || service.deaths.at(-1) !== ignoredSigterm) return;
     service.deaths.pop();
     stage.say(`${old?.name} of 0.3.0 ignored SIGTERM, and was killed`);
