@@ -1,8 +1,9 @@
 import { calmBroker, calmCalls } from '../../../tools/simulate/engine/environment.ts';
 import type { Item, Plan } from '../../../tools/simulate/scenarios/isolation/plan.ts';
 
-// Plans that once revealed a fault. They are written out, so that they do not change with the
-// generator of plans. Their seeds only decide latencies and random back-offs.
+// Simulator scenarios (plans) that once revealed a bug. They are written out, so that they do not
+// change with the random generator of plans. Their seeds only decide latencies and random
+// back-offs.
 
 const times = <T>(length: number, make: (n: number) => T): T[] =>
   Array.from({ length }, (_, index) => make(index + 1));
@@ -39,7 +40,7 @@ const underPolicy = {
 
 const doublingBackOff = { minMs: 1_000, maxMs: 600_000 };
 
-/** A worker is killed between the claim of a message and the start of its handler. */
+/** A worker is killed after it has taken the lease on a message, and before the handler starts. */
 export const killsBehindOrderingKey: Plan = {
   ...oneWorker,
   seed: 9_000_001_150,
@@ -98,7 +99,10 @@ const withoutPolicy = {
 const backlog = (streams: number, length: number, takesMs: number): Item[] =>
   times(length, (n) => ({ ...slow(`a${n}`, 5_000), stream: `a${n % streams}`, takesMs }));
 
-/** Each turn uses up the stream's deliveries, and the last ack still fills a place of the window. */
+/**
+ * A worker with a concurrency of 1 handles a backlog so quickly that the stream runs out of
+ * delivered messages in each turn, while the last ack still counts against flow control.
+ */
 export const oneSlotAndQuickHandler: Plan = {
   ...oneWorker,
   seed: 9_000_000_141,
@@ -107,7 +111,10 @@ export const oneSlotAndQuickHandler: Plan = {
   setup: { ...withoutPolicy, aim: 'backlog', concurrency: 1 },
 };
 
-/** The backlog beyond the widest flow control must be parked while its stream has the only slot. */
+/**
+ * A stream occupies the worker's only handler slot, and its backlog exceeds the largest
+ * flow-control limit. The excess must be stored in the database and acked.
+ */
 export const oneSlotAndLongBacklog: Plan = {
   ...oneWorker,
   seed: 9_000_000_056,
@@ -126,7 +133,10 @@ export const workerAddedToBacklog: Plan = {
   setup: { ...withoutPolicy, aim: 'sharing', concurrency: 100, transaction: true, connections: 3 },
 };
 
-/** After the outage, early messages that were stored as retries must not wait in the only slot. */
+/**
+ * During an outage, messages that arrived before their turn are stored as retries. Afterwards they
+ * must not occupy the worker's only handler slot while they wait.
+ */
 export const storedEarlyMessages: Plan = {
   ...oneWorker,
   seed: 9_000_000_291,
@@ -149,7 +159,11 @@ export const storedEarlyMessages: Plan = {
   },
 };
 
-/** A quick commit adds a ticket, with which a retry competes for the only connection. */
+/**
+ * Retries that hang compete with healthy messages for the worker's only database connection. They
+ * get the chance because a quick commit lets the worker take leases on more messages than it has
+ * connections.
+ */
 export const retriesOnOneConnection: Plan = {
   ...oneWorker,
   seed: 9_000_000_355,

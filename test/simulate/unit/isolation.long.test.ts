@@ -38,7 +38,8 @@ describe.for([
     expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
   });
 
-  // If this fails, a change to the simulator has taken the fault out of the plan.
+  // If this test fails, a change to the simulator means that the plan no longer triggers the old
+  // bug.
   test(`version 0.6.0 ${fault}`, async () => {
     const outcome = await simulate({ ...plan, release: '0.6.0', releaseChance: 1 });
     expect(checkFault(outcome).broken).not.toEqual([]);

@@ -49,9 +49,11 @@ test('the run after a crashed transaction of 0.1.0 may have the same fence', asy
 
 const scenariosByRelease = mixedReleases
   .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
-  // Version 0.3.0 has none of the commands of `outage`, and rejects the options of `isolation`.
+  // Version 0.3.0 lacks the commands that the `outage` scenario runs, and rejects the options that
+  // the `isolation` scenario sets.
   .filter(([name, release]) => !['outage', 'isolation'].includes(name) || release !== '0.3.0')
-  // Up to 0.4.0, a worker lacks the guarantees of a replay, which `recovery` may begin at any time.
+  // The `recovery` scenario may start a replay at any time, and workers up to 0.4.0 do not keep
+  // their guarantees during a replay.
   .filter(([name, release]) => name !== 'recovery' || !['0.3.0', '0.4.0'].includes(release));
 
 test.for(scenariosByRelease)(

@@ -16,7 +16,7 @@ import { situations as servicesSituations } from '../../../tools/simulate/scenar
 import { situations as teamsSituations } from '../../../tools/simulate/scenarios/teams/situations.ts';
 import { scenarios } from '../../../tools/simulate/scenarios.ts';
 
-/** Too rare to be expected within 200 runs. */
+/** The simulator reaches this situation too rarely to expect it within 200 runs. */
 const rareSituation = 'without a schedule, a last tick removes copies';
 
 test.for([

@@ -3,7 +3,10 @@ import { expect, test } from 'vitest';
 import { endsRow, mostSteps } from '../../../tools/simulate/engine/step-limit.ts';
 import { run } from '../../../tools/simulate/runner/thread.ts';
 
-/** A job for one `teams` run, with this body in place of the scenario's simulation. */
+/**
+ * A simulator job for one run of the `teams` scenario, whose `simulate` function is replaced by
+ * this source text.
+ */
 function jobWith(body: string) {
   const path = fileURLToPath(
     new URL('../../../tools/simulate/scenarios/teams/run.ts', import.meta.url),
