@@ -30,7 +30,7 @@ export function faultsOf(way: Way, booked: readonly number[]): Faults {
  */
 const slackMb = 10;
 
-/** The processes whose heap has grown. */
+/** The names of the processes whose heap has grown by more than `slackMb`. */
 export const grown = (
   before: Readonly<Record<string, number>>,
   after: Readonly<Record<string, number>>,

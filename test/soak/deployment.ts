@@ -11,9 +11,10 @@ export const deployables = ['fifo', 'dedup', 'delay', 'release'] as const;
 const sink = (file: string) => `module:${fileURLToPath(new URL(file, import.meta.url))}`;
 
 /**
- * Two ways to keep an effect from repeating after a kill: the effect commits with its dedup record,
- * or `reconcile` checks for the effect. Only the second needs a lease that outlasts a running
- * handler, so that lease is long. Other leases can expire early without changing the result.
+ * Settings for the two ways to keep a handler's write from repeating after a kill: the write
+ * commits with its deduplication record, or `reconcile` checks whether it happened. Only the second
+ * way needs a lease that outlasts a running handler, so that lease is long. Other leases can expire
+ * early without changing the result.
  */
 const ownSettings: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   fifo: { SINK: sink('./firestore-sink.ts'), DEDUP_MODE: 'inbox' },
@@ -92,8 +93,8 @@ export async function deploy(
     topicOf,
     processes,
     /**
-     * Calls the sweep and the relay, like Cloud Scheduler. If the function is down, the next call
-     * tries again.
+     * Calls the `/sweep` and `/relay` endpoints, as Cloud Scheduler would. If the function is down,
+     * the next call tries again.
      */
     async sweep(): Promise<void> {
       await Promise.allSettled(

@@ -32,7 +32,10 @@ const { values } = parseArgs({
     seed: { type: 'string' },
   },
 });
-/** Each step publishes one order to each deployment. */
+/**
+ * The number of messages per step of the run, which publishes one order to each of the two
+ * deployments.
+ */
 const step = 2 * linesOfOrder;
 const [messages, killEveryMs] = [Number(values.messages), Number(values['kill-every']) * 1_000];
 if (!(messages > 0 && messages % (2 * step) === 0))
@@ -50,7 +53,7 @@ console.log(`seed ${seed}`);
 const firstLook = Math.min(10_000, messages / 2);
 const mostBacklog = 800;
 const messagesPerSweep = 2_000;
-/** A message counts as lost if it has no effect after this wait. */
+/** A message counts as lost if no handler has recorded it after this wait. */
 const patienceMs = 180_000;
 
 process.once('SIGTERM', () => process.exit(1));
@@ -130,7 +133,7 @@ async function killNext(): Promise<void> {
   await victim?.restart();
 }
 
-/** Publishes until the total reaches `count` messages, and waits for their effects. */
+/** Publishes until the total reaches `count` messages, and waits until they are handled. */
 async function runUntil(count: number): Promise<Faults> {
   for (; published < count; published += step) {
     await backlogBelow(mostBacklog);
