@@ -92,7 +92,8 @@ export function fuzzService({
   const sendAndCheck = async (method: WireMethod, bodies: readonly Uint8Array[]) => {
     const waits = waiting.includes(method.name);
     const answer = await client.send(method, bodies, waits ? waitMs : undefined);
-    // IAM answers ABORTED to a policy with a stale etag.
+    // Additional status codes that this method may return: a blocking method may time out, and IAM
+    // answers ABORTED to a policy with a stale etag.
     const ofMethod = [
       ...(waits ? ['DEADLINE_EXCEEDED'] : []),
       ...(method.name === 'SetIamPolicy' ? ['ABORTED'] : []),

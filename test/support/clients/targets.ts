@@ -7,12 +7,15 @@ declare module 'vitest' {
   interface TaskMeta {
     /** The emulator that the test runs against. */
     target?: Target['name'];
-    /** What Google's emulator does instead; such a test is expected to fail there. */
+    /**
+     * How Google's emulator behaves differently. If set, the test is expected to fail on that
+     * emulator.
+     */
     differs?: string;
   }
 }
 
-/** Where a conformance statement is tested: the embedded emulator, and Google's own where it runs. */
+/** An emulator that conformance tests run against: this project's embedded one, or Google's. */
 export type Target = { readonly name: 'embedded' | 'google'; readonly address: string };
 
 /**

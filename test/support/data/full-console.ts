@@ -17,9 +17,9 @@ import { freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { parkedId } from '../../../src/shared/fifo/store.ts';
 
 /**
- * The numbers of streams, parked messages and delayed messages; `many` is the number of problems of
- * each kind. The consumer has handled message 1 of each stream. In longer streams, message 2 is
- * missing.
+ * The size of a test database: its numbers of streams, of stored messages that wait for their turn,
+ * and of delayed messages. `many` is the number of problems of each kind. The consumer has handled
+ * message 1 of each stream. In longer streams, message 2 is missing.
  */
 export type Size = {
   readonly streams: number;
@@ -117,7 +117,8 @@ export function* documentsOf(
       retrying,
     };
     yield [`ptk-dedup/${consumer}~${hash(key)}`, record];
-    // A run in a stream costs the most reads.
+    // A running handler whose message is in a stream, which is the kind that costs a page the most
+    // reads.
     const run = {
       v: 1,
       state: 'running',

@@ -3,8 +3,8 @@ import type { Invocation } from '../../../src/cli/command-line/invocation.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 
 /**
- * What the real parser passes to a command, for tests that check the arguments without running the
- * command.
+ * Parses arguments with the real CLI parser and returns the result, for tests that check the
+ * arguments without running the command.
  */
 export function invocationOf<Name extends CommandName>(
   name: Name,

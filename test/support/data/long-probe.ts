@@ -1,5 +1,6 @@
 /**
- * For the environment of a command or deployable. Its first call to a service gets 5 s by default,
- * which a busy machine can spend on loading the client.
+ * Environment variables that raise the startup timeout of a command or a deployed function. By
+ * default its first call to a service may take 5 s, which a busy machine can spend on loading the
+ * client.
  */
 export const longProbe = { PROBE_TIMEOUT_MS: '50000' } as const;

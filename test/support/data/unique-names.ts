@@ -1,8 +1,8 @@
 import { randomUUID } from 'node:crypto';
 
 /**
- * Differs between processes and runs, because Google's emulators and a Redis given by `REDIS_URL`
- * keep what earlier tests stored.
+ * Makes names unique across processes and test runs, because Google's emulators and a Redis given
+ * by `REDIS_URL` keep what earlier tests stored.
  */
 const processToken = randomUUID().slice(0, 8);
 let count = 0;

@@ -15,7 +15,7 @@ declare module 'vitest' {
   }
 }
 
-/** What says where the data of a test is. On Postgres `firestore` is not read. */
+/** Identifies where a test's data is stored. `firestore` is unused on Postgres. */
 export type Project = Pick<Toolkit, 'projectId' | 'firestore'>;
 
 export const onPostgres = inject('database') === 'postgres';
@@ -34,8 +34,8 @@ export const databaseOptions = (
   isPostgres ? { database: postgres(newPool(), { schema: schemaOf(projectId) }) as never } : {};
 
 /**
- * The variables that make a command or a console use a project's database, beside those of the
- * emulator.
+ * The environment variables that make a command or the console use a project's database. They are
+ * needed in addition to the emulator's variables.
  */
 export const databaseEnvironment = (projectId: string): Record<string, string> =>
   onPostgres ? { DATABASE_URL: inject('postgresUrl'), DATABASE_SCHEMA: schemaOf(projectId) } : {};

@@ -10,17 +10,23 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 
 const counts = ['blocked', 'parked', 'retrying', 'deadLetters', 'paused'] as const;
 
-/** A field of `stats()`, the cause of a problem, or `finding` for a finding without a diagnosis. */
+/**
+ * The kind of unfinished work or problem: the name of a count in `stats()`, a diagnosed cause, or
+ * `finding` for a problem without a diagnosis.
+ */
 export type LeftoverKind = (typeof counts)[number] | 'outbox' | 'delayed' | Cause | 'finding';
 
 export type Leftover = {
   readonly kind: LeftoverKind;
-  /** The subscription, consumer or topic, if known. */
+  /** The subscription, consumer or topic that the leftover belongs to, if known. */
   readonly owner?: string | undefined;
   readonly detail: unknown;
 };
 
-/** Reads what `stats()`, `status` and the console report of a database. A healthy system has nothing. */
+/**
+ * Reads the unfinished work and the problems that `stats()`, `status` and the console report for a
+ * database. A healthy, idle system has none.
+ */
 export function openLeftovers(
   environment: Environment,
   parts: Omit<RuntimeDependencies, 'log'> = {},
@@ -41,7 +47,8 @@ export function openLeftovers(
       ...(['outbox', 'delayed'] as const)
         .filter((kind) => stats[kind] !== 0)
         .map((kind) => ({ kind, detail: stats[kind] })),
-      // A count is NaN if its records are not in the database.
+      // Skips counts that are 0 or NaN. A count is NaN if its records are kept outside this
+      // database.
       ...stats.subscriptions.flatMap((subscription) =>
         counts
           .filter((kind) => subscription[kind])
@@ -51,7 +58,7 @@ export function openLeftovers(
         ({ topic, key }): Leftover => ({ kind: 'refused-by-topic', owner: topic, detail: key }),
       ),
       ...decideAttention(attention, shell)
-        // Tests stop their services.
+        // Ignores reports of stopped services, because tests stop their services on purpose.
         .findings.filter(({ what }) => !what.startsWith('service of '))
         .map(
           ({ what, why, consumer, topic, diagnosis, deadLetters, blockedStreams }): Leftover => ({

@@ -11,7 +11,10 @@ type Setup = {
   readonly connect?: ConnectOptions;
 };
 
-/** Connections with options of their own, for the tests that are about Postgres alone. */
+/**
+ * Opens toolkit connections with custom pool and store options, for tests that apply only to
+ * Postgres.
+ */
 export function postgresConnections(nextSchema = async () => newSchema()) {
   const { connected, connectedAnew, emulator, backlog } = connections();
   const optionsOf = (pool: pg.Pool, schema: string, { options, connect }: Setup) => ({
@@ -21,7 +24,7 @@ export function postgresConnections(nextSchema = async () => newSchema()) {
   return {
     emulator,
     backlog,
-    /** A connection to a new project and schema, and a table of the user's, `effects (id, n)`. */
+    /** Connects to a new project and schema, and creates an application table `effects (id, n)`. */
     async begin(setup: Setup = {}) {
       const [schema, pool] = [await nextSchema(), newPool(setup.pool)];
       const ptk = (await connectedAnew(
@@ -38,7 +41,7 @@ export function postgresConnections(nextSchema = async () => newSchema()) {
         effects,
         rows: async (text: string) => (await testPool().query(text)).rows,
         onFirestore: () => connected({ database: undefined }),
-        /** Another process. */
+        /** Opens a second connection to the same schema with its own pool, like another process. */
         another: async (other: Setup = setup) =>
           (await connected(
             optionsOf(newPool(other.pool), schema, other),
@@ -48,7 +51,7 @@ export function postgresConnections(nextSchema = async () => newSchema()) {
   };
 }
 
-/** A client of the test in a transaction. */
+/** Takes a client from the pool and begins a transaction on it. `how` is appended to `BEGIN`. */
 export async function begun(pool: pg.Pool = testPool(), how = '') {
   const client = await pool.connect();
   await client.query(`begin ${how}`);

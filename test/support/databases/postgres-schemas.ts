@@ -17,7 +17,7 @@ export function newPool(config: pg.PoolConfig = {}): pg.Pool {
   return pool;
 }
 
-/** For the statements of a test itself. */
+/** The shared pool for the SQL statements that tests send themselves. */
 export function testPool(): pg.Pool {
   own ??= newPool({ max: 20 });
   return own;
@@ -36,7 +36,8 @@ export const migrateSchemaOf = (projectId: string): Promise<unknown> =>
   testPool().query(migrationScript(schemaOf(projectId)));
 
 export async function dropSchemas(): Promise<void> {
-  // One at a time: a single statement would need more locks than the server has.
+  // Drops the schemas one at a time, because a single statement would need more locks than the
+  // server has.
   for (const schema of schemas) await testPool().query(`drop schema if exists ${schema} cascade`);
   schemas.clear();
   own = undefined;

@@ -4,10 +4,16 @@ import { system, withTimeout } from '../../../src/shared/core/time.ts';
 type Query = (text: string) => Promise<readonly Record<string, unknown>[]>;
 
 const mostRows = 20;
-/** A query may itself wait for the lock that has stopped the workers. */
+/**
+ * A diagnostic query needs a timeout, because it may wait for the same lock that has stopped the
+ * workers.
+ */
 const queryTimeoutMs = 20_000;
 
-/** The text of a statement may contain a payload, so it is left out. */
+/**
+ * Lists the locks. The text of each statement is left out, because it may contain a message's
+ * payload.
+ */
 const locks = `
   SELECT pid, application_name AS worker, state, wait_event, pg_blocking_pids(pid) AS blocked_by,
     round(extract(epoch FROM now() - xact_start))::int AS open_seconds,
@@ -20,7 +26,10 @@ const locks = `
   WHERE backend_type = 'client backend' AND pid <> pg_backend_pid() AND pid IN (SELECT pid FROM pg_locks)
   ORDER BY xact_start`;
 
-/** The cursors of streams that have not come to rest are first. */
+/**
+ * Lists each consumer's position in each stream. Streams that are blocked, failing, leased or have
+ * waiting messages come first.
+ */
 const cursorsIn = (schema: string): string => `
   SELECT consumer, stream, last_sequence::int, attempts::int, parked::int, blocked_reason, error_name,
     nullif(r ->> 'runId', '') AS leased_by, r -> 'wait' AS wait, updated_at
@@ -29,7 +38,10 @@ const cursorsIn = (schema: string): string => `
     AND v.stream = ${schema}.view_name(split_part(t.id, '~', 2))
   ORDER BY parked > 0 OR attempts > 0 OR v.blocked_at IS NOT NULL OR r ->> 'runId' <> '' DESC, updated_at DESC`;
 
-/** The view judges dedup records by the server's real clock, so it shows only the stored retries. */
+/**
+ * Lists the messages that wait for a retry. `retries_view` filters deduplication records by the
+ * server's real clock, and so misses those of a test. They are read from their table instead.
+ */
 const retriesIn = (schema: string): string => `
   SELECT 'stored retry' AS kind, consumer, key, stream, attempts::int, next_attempt_at, error_name, updated_at
   FROM ${schema}.retries_view

@@ -10,7 +10,10 @@ const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
 
 export const newSchema = (): string => schemaOf(randomUUID());
 
-/** A store that is closed after the test. It has sent no request. */
+/**
+ * Opens a store without creating its schema or sending any query. The store is closed after the
+ * test.
+ */
 export function unmigratedStore(
   options: PostgresOptions,
   pool: pg.Pool = testPool(),

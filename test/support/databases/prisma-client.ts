@@ -27,8 +27,8 @@ export async function generatePrismaClient() {
   const cwd = mkdtempSync(join(tmpdir(), 'ptk-prisma-'));
   symlinkSync(modules, join(cwd, 'node_modules'));
   copyFileSync(join(root, 'examples/orms/schema.prisma'), join(cwd, 'schema.prisma'));
-  // Without these two the CLI looks for updates and downloads its schema engine, which `generate`
-  // does not need.
+  // Without `CHECKPOINT_DISABLE` and `PRISMA_SCHEMA_ENGINE_BINARY`, Prisma's CLI looks for updates
+  // and downloads its schema engine, which `generate` does not need.
   const env = { HOME: cwd, CHECKPOINT_DISABLE: '1', PRISMA_SCHEMA_ENGINE_BINARY: process.execPath };
   await promisify(execFile)(
     process.execPath,

@@ -25,17 +25,20 @@ type Fields = Record<string, unknown>;
 export type StoreUnderTest = {
   readonly store: Store<unknown>;
   /**
-   * Stores records behind the toolkit's back. They are given as Firestore has them, under paths
-   * such as `ptk-cursors/billing~s`.
+   * Writes records directly, bypassing the toolkit. On both databases they are given in Firestore's
+   * format, under paths such as `ptk-cursors/billing~s`.
    */
   plant(documents: Iterable<Planted>): Promise<void>;
-  /** The records of a collection or table. An instant is a field such as `dueAtMs`. */
+  /**
+   * The records of a collection or table. Timestamps are returned as milliseconds, in fields such
+   * as `dueAtMs`.
+   */
   records(collection: string): Promise<Fields[]>;
   /** Sets fields of the records that `where` accepts. */
   change(collection: string, fields: Fields, where?: (record: Fields) => boolean): Promise<void>;
-  /** What the store has sent to Postgres outside transactions. */
+  /** The SQL statements that the store has sent to Postgres outside transactions. */
   readonly statements: Statement[];
-  /** Waits for the schema. */
+  /** Resolves once the database schema exists. */
   ready(): Promise<void>;
   close(): Promise<void>;
 };
@@ -46,7 +49,7 @@ type Parts = {
   /** Called only on Firestore; the caller closes the client. */
   readonly firestore: () => Firestore;
   readonly prefix?: string;
-  /** The time of an emulator, for Postgres to use. */
+  /** The emulator's clock. If set, the Postgres store uses it instead of the server's clock. */
   readonly time?: { nowMs(): number };
 };
 
@@ -55,8 +58,8 @@ export const storeUnderTest = (parts: Parts): StoreUnderTest =>
   onPostgres ? inPostgres(parts) : inFirestore(parts);
 
 /**
- * The store of a connection, until the end of the test.
- * @param time of its emulator, if that is manual
+ * Opens the store that a toolkit connection uses, and closes it after the test.
+ * @param time the emulator's clock, if the test advances it manually
  */
 export function storeOf(ptk: Toolkit, time?: Parts['time']): StoreUnderTest {
   const opened = storeUnderTest({

@@ -5,15 +5,15 @@ import { schemaOf, testPool } from './postgres-schemas.ts';
 type Fields = Record<string, unknown>;
 
 /**
- * One collection or table of the toolkit, read and changed behind its back. An instant is a field
- * such as `dueAtMs` on both databases.
+ * Direct access to one of the toolkit's collections or tables. On both databases, timestamps are
+ * milliseconds, in fields such as `dueAtMs`.
  */
 export type StoredRows = {
   records(): Promise<(Fields & { readonly id: string })[]>;
   count(): Promise<number>;
   /** Sets fields of every record. */
   update(fields: Fields): Promise<void>;
-  /** Stores the only record again under each of these ids. */
+  /** Copies the collection's only record to each of these ids. */
   copyTo(ids: readonly string[]): Promise<void>;
   clear(): Promise<void>;
 };
@@ -30,7 +30,10 @@ type Name =
   | 'streams'
   | 'untasked';
 
-/** @param name of the Firestore collection, without `ptk-` */
+/**
+ * Gives direct access to one of the toolkit's collections or tables.
+ * @param name the name of the Firestore collection, without the prefix `ptk-`
+ */
 export function storedIn(ptk: Project, name: Name): StoredRows {
   const rows = onPostgres ? inPostgres(ptk, name) : inFirestore(ptk, name);
   return { ...rows, count: async () => (await rows.records()).length };
@@ -70,7 +73,7 @@ function inPostgres({ projectId }: Project, name: Name): Omit<StoredRows, 'count
   const query = async (text: string, ...values: unknown[]) =>
     (await testPool().query(text, values)).rows;
   return {
-    // A row without a record is only a lock.
+    // Skips rows whose `record` is null, because they serve only as locks.
     records: async () =>
       (
         await query(

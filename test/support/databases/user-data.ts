@@ -12,7 +12,7 @@ type Data = Record<string, unknown>;
 export type UserData = {
   /** A transaction that the application runs itself, and not through the toolkit. */
   transaction<T>(work: (transaction: Transaction) => Promise<T>): Promise<T>;
-  /** In a transaction it locks what it finds. */
+  /** Reads an object. Inside a transaction, this also locks the object. */
   get(path: string, transaction?: Transaction): Promise<Data | undefined>;
   set(path: string, data: Data, transaction?: Transaction): Promise<void>;
   /** Fails the transaction with the code `alreadyExists` if the path is taken. */

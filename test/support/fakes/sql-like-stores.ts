@@ -1,6 +1,6 @@
 /**
- * Stores that behave as they would on a SQL database, to check that their callers await each write
- * and end each step.
+ * In-memory stores that behave like a SQL database, to check that their callers await each write
+ * and end each savepoint.
  */
 
 import { setImmediate as roundTrip } from 'node:timers/promises';
@@ -16,7 +16,7 @@ import { entryIdOf, type StreamStore } from '../../../src/shared/outbox/store.ts
 type Rows = Map<string, unknown>;
 
 export type SqlTransaction = {
-  /** Sees the transaction's own writes. */
+  /** Reads a row, including the transaction's own uncommitted writes. */
   get<Row>(key: string): Promise<Row | undefined>;
   /** Like the query builder of Knex or Drizzle, the statement is sent only when it is awaited. */
   set(key: string, row: unknown): PromiseLike<void>;
@@ -28,8 +28,8 @@ export type SqlTransaction = {
 export function sqlDatabase() {
   let committed: Rows = new Map();
   /**
-   * Runs before each statement, with its key or `RELEASE` or `ROLLBACK TO`. It may delay the
-   * statement, or fail it.
+   * `before` runs before each statement, and may delay or fail it. Its argument is the key that is
+   * written, or `RELEASE` or `ROLLBACK TO`.
    */
   const hooks = { before: (_statement: string): unknown => undefined };
 
@@ -43,7 +43,10 @@ export function sqlDatabase() {
     return { then: (resolve, reject) => send().then(resolve, reject) };
   };
 
-  /** @param beforeCommit the store's own last statements */
+  /**
+   * Runs `work` in a transaction.
+   * @param beforeCommit sends the store's own statements after `work`, just before the commit
+   */
   async function transaction<T>(
     work: (transaction: SqlTransaction) => Promise<T>,
     beforeCommit?: (result: T) => unknown,
@@ -89,7 +92,10 @@ export type SqlDatabase = ReturnType<typeof sqlDatabase>;
 const stored = <R>(record: R | undefined) =>
   record && { record, version: '1', writtenAtMs: 0, nowMs: 0 };
 
-/** @param isStale whether the database has aborted the current step */
+/**
+ * Transactions for ordered messages, with one savepoint per message.
+ * @param isStale whether the database has aborted the current message's part of the transaction
+ */
 export function sqlFifoTransactions(
   db: SqlDatabase,
   cursors: FifoStore,
@@ -121,7 +127,7 @@ export function sqlFifoTransactions(
   };
 }
 
-/** A port with only the members that a transaction uses. The others throw. */
+/** Builds a store that implements only `members`. The methods named in `others` reject. */
 const only = <Port extends object>(
   members: Partial<Port>,
   others: readonly (keyof Port)[],

@@ -9,13 +9,13 @@ type StatementFault = {
   readonly times?: number;
   /** The statement runs, and its response is lost. */
   readonly isApplied?: boolean;
-  /** Must occur in a parameter. */
+  /** If set, only statements with this text in one of their parameters fail. */
   readonly value?: string;
 };
 
 /**
- * Until the test ends or calls `mend`, matching statements of any `pg` client fail as on a broken
- * connection. Those of `pool.query` do not.
+ * Makes matching statements of any `pg` client fail as on a broken connection, until the test ends
+ * or calls `mend`. Statements that are sent with `pool.query` are not affected.
  */
 export function failStatements(
   pattern: RegExp,
@@ -45,7 +45,10 @@ export function failStatements(
   return { mend, count: () => count };
 }
 
-/** Every write to the database fails. @returns ends the fault */
+/**
+ * Makes every write to the database fail.
+ * @returns a function that ends the fault
+ */
 export const failWrites = ({ faults }: Emulator): (() => void) =>
   onPostgres
     ? failStatements(/\b(INSERT|UPDATE|DELETE)\b/).mend
@@ -54,9 +57,9 @@ export const failWrites = ({ faults }: Emulator): (() => void) =>
 const unavailable = Object.assign(new Error('14 UNAVAILABLE: no answer'), { code: 14 });
 
 /**
- * Reads of one stream's counter fail, on Firestore with `error`. Other reads pass, so the service's
- * registration in the background cannot use up `times`.
- * @returns ends the fault
+ * Makes reads of one stream's sequence counter fail, on Firestore with `error`. Other reads
+ * succeed, so that background reads cannot use up the number of failures in `times`.
+ * @returns a function that ends the fault
  */
 export function failCounterReads(
   ptk: Toolkit,

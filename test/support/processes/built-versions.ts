@@ -25,7 +25,8 @@ const root = join(import.meta.dirname, '../../..');
 export function builtPackage(version: Version): string {
   if (version === 'current') return root;
   const commit = commitOf(version);
-  // Inside the checkout, the release finds the installed packages.
+  // The folder is inside the checkout, so that the old release can import the packages in
+  // `node_modules`.
   const folder = join(root, '.released', `${commit}-built`);
   if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });
@@ -68,7 +69,7 @@ function extract(commit: string, folder: string): void {
 
 /** Runs the release's own build script, without its steps for type declarations and CommonJS. */
 function buildModules(folder: string): void {
-  // The script opens some packages by their paths.
+  // Links `node_modules`, because the build script opens some packages by their paths.
   const modules = join(folder, 'node_modules');
   symlinkSync(join(root, 'node_modules'), modules);
   const script = join(folder, 'scripts/build-package.ts');

@@ -31,8 +31,8 @@ export function runCommand(
 }
 
 /**
- * Runs a command with these variables alone, in this process, which has already loaded Google's
- * clients.
+ * Runs a CLI command with only these environment variables. It runs in the test's process, which
+ * has already loaded Google's clients.
  */
 async function linesOf(args: readonly string[], variables: Variables) {
   const lines: string[] = [];
@@ -50,5 +50,8 @@ export async function runInProcess(args: readonly string[], variables: Variables
 export const commandOutput = async (args: readonly string[], variables: Variables) =>
   (await linesOf(args, variables)).lines;
 
-/** The standard error of a command that has only named its project and database. */
+/**
+ * Matches a command's standard error if it contains only the line that names the project and the
+ * database.
+ */
 export const onlyPlace = /^project .* database .*\n?$/;

@@ -20,7 +20,10 @@ export type Deployed = Running & {
   readonly log: readonly Record<string, unknown>[];
 };
 
-/** A busy machine can exceed the default timeouts of 10 s and 5 s. */
+/**
+ * Longer database and startup timeouts, because a busy machine can exceed the defaults of 10 s and
+ * 5 s.
+ */
 const longTimeouts = { STORE_TIMEOUT_MS: '60000', ...longProbe };
 
 /** Starts a deployable from the output of `npm run build` in a child process. */

@@ -5,14 +5,17 @@ import { onExit } from '../../../tools/scripts/servers/on-exit.ts';
 export type NodeProgram = {
   /** The arguments of `node`: a script, and its own arguments. */
   readonly args: readonly string[];
-  /** Of this process's variables it inherits only PATH and the compile cache. */
+  /**
+   * The child's environment. From the test's process, the child inherits only PATH and
+   * NODE_COMPILE_CACHE.
+   */
   readonly env: Readonly<Record<string, string>>;
   readonly cwd?: string | undefined;
 };
 
 export type NodeProcess = {
   readonly child: ChildProcess;
-  /** Resolves once it has ended and all its output is read. */
+  /** Resolves once the process has ended and all its output is read. */
   readonly ended: Promise<{ readonly code: number | null; readonly signal: NodeJS.Signals | null }>;
 };
 

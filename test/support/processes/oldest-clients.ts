@@ -1,4 +1,4 @@
-/** Loaded first by a process, which then loads the oldest supported versions of Google's clients. */
+/** Preload this module to make a process use the oldest supported versions of Google's clients. */
 
 import { registerHooks } from 'node:module';
 

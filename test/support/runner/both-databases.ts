@@ -27,11 +27,12 @@ export const runsOnFirestore = (path: string): boolean =>
   !(path.startsWith('test/backends/postgres/') && runsOnPostgres(path));
 
 /**
- * The files whose second run, on Postgres, a release needs. Each calls store methods that the store
- * contract leaves out, or has cases for Postgres alone.
+ * The test files that `test:release` runs on Postgres as well as on Firestore. Each calls store
+ * methods that the store contract tests do not cover, or has cases that apply only to Postgres.
  */
 export const storeDependent: readonly string[] = [
-  // The queries of the console, the statistics and the registry.
+  // These files test the queries for the console, the statistics and the list of registered
+  // services.
   'test/console/integration/lists.release.test.ts',
   'test/console/integration/message.release.test.ts',
   'test/console/integration/failures-and-duplicates.release.test.ts',
@@ -43,7 +44,8 @@ export const storeDependent: readonly string[] = [
   'test/operator/integration/stats-size.release.test.ts',
   'test/operator/integration/waiting-states.long.test.ts',
   'test/emulator/integration/console-delayed.release.test.ts',
-  // Retries, release targets, forwarded streams, replays, retention and erasure.
+  // These files test retries, the delivery of delayed messages, forwarded streams, replays,
+  // retention and erasure.
   'test/failures/integration/retries.release.test.ts',
   'test/failures/integration/stored-retries.test.ts',
   'test/connect/integration/release.long.test.ts',
@@ -51,9 +53,9 @@ export const storeDependent: readonly string[] = [
   'test/fifo/integration/subscription-recovery.release.test.ts',
   'test/fifo/integration/retention.release.test.ts',
   'test/operator/integration/erase.long.test.ts',
-  // Parked messages above a megabyte.
+  // This file tests stored stream messages that are larger than a megabyte.
   'test/deployables/e2e/large-messages.release.test.ts',
-  // Transactions and their commits.
+  // These files test transactions and their commits.
   'test/connect/integration/lost-commits.test.ts',
   'test/connect/integration/receive.release.test.ts',
   'test/connect/integration/rolled-back-calls.long.test.ts',
@@ -62,7 +64,7 @@ export const storeDependent: readonly string[] = [
   'test/delay/integration/cancel-in-transaction.long.test.ts',
   'test/outbox/integration/flush-epochs.test.ts',
   'test/fifo/integration/inbox-fifo-repeated-commits.test.ts',
-  // Commands.
+  // These files test CLI commands.
   'test/cli/integration/writing-commands.release.test.ts',
   'test/cli/e2e/doctor-live-steps.release.test.ts',
   'test/cli/e2e/console.release.test.ts',
@@ -74,8 +76,9 @@ export const storeDependent: readonly string[] = [
 ];
 
 /**
- * The tier of a file's run on Postgres. No second run is quick or long, because the behaviour table
- * and the files that run only on Postgres cover that database in those tiers.
+ * The test tier in which a file runs on Postgres. A file that also runs on Firestore runs on
+ * Postgres only in `release` or `search`. In the faster tiers, `test/behaviour/` and the
+ * Postgres-only files already cover that database.
  */
 export function postgresTierOf(path: string): Tier {
   if (!runsOnFirestore(path)) return tierOf(path);

@@ -2,8 +2,8 @@ import type { Reporter, TestModule } from 'vitest/node';
 import { fileBudgets, tiers } from './tiers.ts';
 
 /**
- * Lists the files that exceed the budget of the running tier. It never fails a run, because times
- * depend on the machine.
+ * Lists the test files that took longer than the time budget of the current test tier. It never
+ * fails a run, because times depend on the machine.
  */
 export default class BudgetReporter implements Reporter {
   onTestRunEnd(modules: readonly TestModule[]): void {

@@ -2,7 +2,7 @@ import { afterAll } from 'vitest';
 import { dropSchemas } from '../databases/postgres-schemas.ts';
 
 /**
- * Runs before each test file of the `*-postgres` projects, so this hook runs after those of the
- * file.
+ * This setup file is loaded before each test file of the `*-postgres` projects, so its `afterAll`
+ * hook runs after the test file's own hooks.
  */
 afterAll(dropSchemas);

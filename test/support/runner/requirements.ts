@@ -40,9 +40,10 @@ export const skipReasonOf = (tags: readonly string[]): string | undefined =>
   requirementTags.findLast(({ name, skip }) => skip && tags.includes(name))?.description;
 
 /**
- * Returns an invalid URL if the server is missing. A test that lacks its tag then fails, whereas a
- * client without a URL would connect to the default port, and so to the developer's own data.
- * @throws Error after the quick tier, because only that tier runs without the servers
+ * Returns an invalid URL if the server is not installed. A test that lacks the server's tag then
+ * fails, whereas a client without a URL would connect to the default port, and so to the
+ * developer's own data.
+ * @throws Error in every test tier but `quick`, because only that tier may run without the servers
  */
 export function urlIfMissing(server: 'postgres' | 'redis'): string | undefined {
   const reason = skipReasonOf([server]);

@@ -1,6 +1,6 @@
 /**
- * What tests with random input share. `npm run test:search` runs every test file that imports this
- * module a second way: with a fresh seed and with the larger sizes.
+ * Helpers for tests with random input. `npm run test:search` runs every test file that imports this
+ * module with a fresh seed and with larger input sizes.
  */
 
 /** The seed of all random input. Fixed, unless `TEST_SEED` names another. */

@@ -6,7 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 
 export type Metadata = {
-  /** Makes this server the only source of credentials of a process. */
+  /** Environment variables that make this server a process's only source of credentials. */
   readonly env: Readonly<Record<string, string>>;
   close(): Promise<void>;
 };
@@ -27,7 +27,8 @@ export async function startIdTokenMetadata(
     response.writeHead(token ? 200 : 404, { 'metadata-flavor': 'Google' }).end(token || '');
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  // Google's library prefers a login in the home folder.
+  // An empty home folder, because Google's auth library would prefer credentials that it finds
+  // there.
   const home = mkdtempSync(join(tmpdir(), 'ptk-home-'));
   return {
     env: {

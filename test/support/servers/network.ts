@@ -2,7 +2,7 @@ import { createServer, connect as openSocket, type Server, type Socket } from 'n
 import { freePort } from '../../../tools/scripts/servers/processes.ts';
 
 export type Network = {
-  /** Where clients connect. */
+  /** The proxy's port, to which clients connect. */
   readonly port: number;
   leadTo(port: number): void;
   /** Closes every connection, and refuses new connections until `mend` is called. */
@@ -46,7 +46,8 @@ export async function openNetwork(): Promise<Network> {
     new Promise<Server>((resolve) => {
       const server = createServer(take).listen(port, '127.0.0.1', () => resolve(server));
     });
-  // Not an ephemeral port: any outgoing connection could take that while the network is cut.
+  // Avoids an ephemeral port, because any outgoing connection could take that port while the proxy
+  // is not listening.
   const port = await freePort();
   let front = await listen(port);
   const cut = () =>

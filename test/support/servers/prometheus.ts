@@ -29,12 +29,15 @@ export function temporaryYaml(content: object): string {
   return path;
 }
 
-/** The series as Google's OTLP endpoint names it. */
+/**
+ * Rewrites a Prometheus series `ptk_a_b{…}` to the dotted name `ptk.a.b` that Google's OTLP
+ * endpoint gives it.
+ */
 export const withDots = (series: string) =>
   series.replace(/^ptk_([a-z]+)_(\w+)\{/, '{__name__="ptk.$1.$2",');
 
 export type AlertCase = {
-  /** One value for each minute, in promtool's notation. */
+  /** The values of each time series, one per minute, in promtool's notation. */
   readonly series: Readonly<Record<string, string>>;
   /** The alerts that are firing, by minute. */
   readonly firing: Readonly<Record<number, readonly string[]>>;

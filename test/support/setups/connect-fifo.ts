@@ -1,6 +1,6 @@
 /**
- * Real: the stream engine, with the retry plan that `connect` gives it for a subscription that it
- * has created. A test supplies the stores, as it does to the low-level API.
+ * Builds the real ordering logic with the retry rules that `connect` uses for a subscription that
+ * it has created. As with the low-level API, the test supplies the stores.
  */
 
 import { keyLayers } from '../../../src/low-level/dedup.ts';
@@ -23,7 +23,10 @@ import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/optio
 import { runWithoutTransaction } from '../../../src/shared/fifo/run/run.ts';
 import { transactionalFifoWith } from '../../../src/shared/fifo/run/transactional.ts';
 
-/** `retry` is the option of `subscribe`. */
+/**
+ * The arguments of `connectFifo`. `retry` has the same meaning as the `retry` option of
+ * `subscribe`.
+ */
 export type ConnectFifoParts = RuntimeFifoParts & Pick<FifoParts, 'retry'>;
 
 const config = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' });
@@ -48,7 +51,7 @@ const planOf = ({ consumer, retry, options = {} }: ConnectFifoParts, keys: KeyLa
     { known },
   );
 
-/** Like `createFifo`. */
+/** Like the low-level `createFifo`, but with the retry rules of `connect`. */
 export function connectFifo(parts: ConnectFifoParts) {
   const withRun = createFifoHandler(parts);
   return (handle: Handler) => {
@@ -58,7 +61,7 @@ export function connectFifo(parts: ConnectFifoParts) {
   };
 }
 
-/** Like `createInboxFifo`. */
+/** Like the low-level `createInboxFifo`, but with the retry rules of `connect`. */
 export function connectInboxFifo<Transaction>(
   parts: Omit<InboxFifoParts<Transaction>, 'backOffMs'>,
 ) {

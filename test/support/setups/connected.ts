@@ -18,8 +18,8 @@ import { stretchSystemTimeouts } from '../time/patient-system.ts';
 import { hangMs } from '../time/until.ts';
 
 /**
- * The store timeouts of `connect` are longer than this; its waits for an early message and for a
- * publisher's own task are shorter.
+ * Separates two kinds of timer in `connect`. Database timeouts are longer than this. Ordinary
+ * waits, such as for a message's predecessor in its stream, are shorter.
  */
 const shortestTimeoutMs = 6_000;
 
@@ -43,8 +43,8 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
   });
   afterAll(() => emulator.close());
   const connected = async (given: ConnectOptions = {}): Promise<Toolkit> => {
-    // An emulator's Firestore needs no set-up. A connection that may create nothing needs the
-    // schema to be there.
+    // A connection with `create: false` needs the Postgres schema to exist already. The emulated
+    // Firestore needs no set-up.
     if (onPostgres && given.create === false) await migrateSchemaOf(given.projectId ?? projectId);
     stretchSystemTimeouts(shortestTimeoutMs);
     const ptk = await connect({
@@ -93,8 +93,8 @@ export function connections<T extends Time = Time>(options: EmulatorOptions & { 
     /** Switches to a new project and opens its first connection. */
     connectedAnew: anew(connected),
     /**
-     * The same with the Cloud Tasks queue `ptk`. On Firestore an emulator gives every connection
-     * that queue; on Postgres it must be named.
+     * Variants of `connected` and `connectedAnew` that use the Cloud Tasks queue `ptk`. With an
+     * emulated Firestore, every connection has that queue by default; on Postgres it must be named.
      */
     withQueue: { connected: queued, connectedAnew: anew(queued) },
   };
@@ -105,8 +105,8 @@ export const queueOf = (projectId: string): string =>
   `projects/${projectId}/locations/local/queues/ptk`;
 
 /**
- * Creates a subscription and its topic. Subscribing and closing would do so too, but a stream that
- * is still closing may take the next message.
+ * Creates a subscription and its topic. Subscribing and closing would do so too, but a streaming
+ * pull that is still closing may take the next message.
  */
 export async function createSubscription(
   { pubsub }: Toolkit,

@@ -1,7 +1,7 @@
 import { asRelayLeases } from '../../../src/shared/outbox/store.ts';
 /**
- * Real: publishers, consumers and what the pages read. The database is Postgres, or an emulated
- * Firestore with Terraform's indexes; a test moves its time.
+ * Setup for console tests. Publishers, consumers and the pages' queries are real. The database is
+ * Postgres, or an emulated Firestore with Terraform's indexes. The test advances its clock.
  */
 
 import { readFileSync } from 'node:fs';

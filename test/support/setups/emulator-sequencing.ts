@@ -1,6 +1,6 @@
 /**
- * Real: sequencer, outbox, relay and Google's Firestore client. Emulated: Firestore. In memory: the
- * topic that is published to.
+ * Setup for tests of numbering and publishing. The sequencer, the outbox, its relay and Google's
+ * Firestore client are real. Firestore is emulated, and the topic is an in-memory fake.
  */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';

@@ -1,6 +1,6 @@
 /**
- * Real: Google's Cloud Tasks client and an App Engine app behind HTTP. Emulated: Cloud Tasks, in a
- * time that a test moves.
+ * Setup for Cloud Tasks tests. Google's client is real, and tasks call a fake App Engine app over
+ * HTTP. Cloud Tasks is emulated, and the test advances its clock.
  */
 
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';

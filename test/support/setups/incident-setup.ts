@@ -1,6 +1,6 @@
 /**
- * A service in trouble, and an operator's tools beside it. Real: the service, the commands, the
- * console and Postgres. Emulated: Google's services.
+ * Setup for incident tests: a failing service, and the commands and console with which an operator
+ * repairs it. These and Postgres are real, and Google's services are emulated.
  */
 
 import { execFile } from 'node:child_process';
@@ -31,7 +31,10 @@ import { serve } from './running-console.ts';
 export const minute = 60_000;
 export type Stage = Awaited<ReturnType<typeof openStage>>;
 export type Tools = ReturnType<typeof toolsOf>;
-/** With `separate`, the publisher has its own database, of the other kind. */
+/**
+ * Whether the publisher and the subscriber share a database. With `separate`, one uses Firestore
+ * and the other Postgres.
+ */
 export type Databases = 'shared' | 'separate';
 
 const bash = async (script: string, env: Readonly<Record<string, string>>) =>
@@ -42,18 +45,21 @@ const bash = async (script: string, env: Readonly<Record<string, string>>) =>
   ).stdout;
 
 const realAfter = system.clock.after;
-/** The store timeouts of `connect` are longer than this, and its pauses are shorter. */
+/**
+ * Database timeouts in `connect` are longer than this, and its pauses between attempts are shorter.
+ */
 const shortestTimeoutMs = 5_000;
 
 /**
- * Manual time starts `agoMs` in the past and is advanced to the present, because a command reads
- * the clock of the Postgres server.
+ * Starts an emulator whose clock begins `agoMs` in the past. Tests advance that clock to the
+ * present, because CLI commands read the real clock of the Postgres server.
  */
 export async function openStage(agoMs: number, databases: Databases = 'shared') {
   const time = manualTime(Date.now() - agoMs);
   const emulator = await startEmulator({ time });
   let isPatient = true;
-  // Lease renewals and signs of life follow manual time; timeouts expire only in a hang.
+  // Timers above a minute, such as lease renewals and heartbeats, follow the test's clock. Timeouts
+  // are stretched so that they expire only in a hang.
   const restoreTimers = overrideSystemClock({
     after: (ms, run) =>
       ms > minute
@@ -69,7 +75,7 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
     await Promise.all(clients.map((client) => client.terminate()));
     await emulator.close();
   });
-  /** All that the operator knows. */
+  /** The operator's commands get only these environment variables, and no other configuration. */
   const environment = {
     ...emulator.env,
     GOOGLE_CLOUD_PROJECT: projectId,
@@ -143,7 +149,7 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
     /** The connection that publishes to this service. With a shared database, it is the service. */
     publisherFor: async (service: Toolkit, options?: ConnectOptions) =>
       isSeparate ? startPublisher(options) : service,
-    /** The tools on the publisher's database. */
+    /** The commands and the console, connected to the publisher's database. */
     atPublisher: isSeparate
       ? toolsOf(
           {
@@ -165,8 +171,9 @@ export async function openStage(agoMs: number, databases: Databases = 'shared') 
     advance,
     catchUp,
     /**
-     * On Postgres a fix makes work due by the real clock, and a service waits out its lead over
-     * manual time with a timer that must not be stretched.
+     * Call this before applying a fix. It advances the clock to the present, and stops stretching
+     * timers. On Postgres, a fix schedules work at the real time, which is slightly ahead of the
+     * test's clock, and the service waits out the difference with a timer.
      */
     async beforeFix() {
       await catchUp();
@@ -191,7 +198,10 @@ function toolsOf(environment: Readonly<Record<string, string>>, hasSubscriber = 
       consoleUrl ??= await serve(consoleHandler({ environment, log: silentLog }));
       return fetchPage(consoleUrl + path);
     },
-    /** A console reuses an answer for five seconds. */
+    /**
+     * Makes the next page request start a new console, because a console caches each answer for
+     * five seconds.
+     */
     newConsole() {
       consoleUrl = undefined;
     },

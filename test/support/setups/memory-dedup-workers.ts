@@ -1,6 +1,6 @@
 /**
- * Real: one `createDedup` per worker. In memory: the shared store. The test advances the clock, and
- * no server is started.
+ * Setup for deduplication tests. Each worker has a real `createDedup`, and all share an in-memory
+ * store. The test advances the clock, and no server is started.
  */
 
 import { createDedup } from '../../../src/low-level/dedup.ts';

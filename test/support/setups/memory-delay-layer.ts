@@ -1,6 +1,7 @@
 /**
- * Real: the delay function, the release, the client and the repair. In memory: the topic, queue,
- * ledger and payloads. The test advances the clock, and no server is started.
+ * Setup for tests of delayed messages. The code that schedules, publishes, cancels and repairs them
+ * is real. The topic, the task queue and the stores are in memory. The test advances the clock, and
+ * no server is started.
  */
 
 import type {
@@ -63,10 +64,13 @@ export const plainCalendar: Calendar = {
   },
 };
 
-/** Options under which messages without an id get no ledger entry. */
+/** Options under which a delayed message gets no database record unless it has an id. */
 export const unentered = { ledgerAll: false };
 
-/** Sets up an in-process delay layer with a final topic, a queue, a ledger and a manual clock. */
+/**
+ * Sets up delayed delivery in this process, with fakes for the destination topic, the task queue,
+ * the database and the clock.
+ */
 export function setUpDelay(
   given: Partial<DelayParts> = {},
   release: Partial<ReleaseParts> = {},

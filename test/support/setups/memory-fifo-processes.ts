@@ -1,6 +1,7 @@
 /**
- * Real: `connectFifo`, one for each process, and the operator's commands. In memory: cursors, parked
- * messages and dead letters. A test moves their clock; no process is started.
+ * Setup for ordering tests. Each simulated process has a real `connectFifo`, and the operator's
+ * commands are real. Stream positions, waiting messages and dead letters are kept in memory. The
+ * test advances the clock, and no real process is started.
  */
 
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
@@ -55,13 +56,19 @@ export function recording(...answers: (Error | Verdict)[]): Handler & { readonly
 
 type ProcessParts = Partial<Omit<ConnectFifoParts, 'store'>> & {
   readonly store?: RecordStore<Cursor>;
-  /** Replaces the store's `park` method. */
+  /** Replaces the store's `park` method, which saves a message until its turn in the stream. */
   readonly park?: FifoStore['park'];
-  /** Overrides the result of the store's `look`. Return `undefined` to use the real result. */
+  /**
+   * Overrides the store's `look`, which reads a stream's position and a stored message. Return
+   * `undefined` to use the real result.
+   */
   readonly look?: (
     ...args: Parameters<FifoStore['look']>
   ) => ReturnType<FifoStore['look']> | undefined;
-  /** Simulates a crash: after its first claim, the process no longer reaches the store. */
+  /**
+   * Simulates a crash: after it first takes a stream's lease, the process no longer reaches the
+   * store.
+   */
   readonly dies?: boolean;
 };
 
@@ -80,7 +87,10 @@ export function dying(records: RecordStore<Cursor>): RecordStore<Cursor> {
   };
 }
 
-/** Makes a store call the given `park`, both for direct parking and with a cursor write. */
+/**
+ * Makes a store use the given `park` function to save waiting messages, both on their own and
+ * together with a write of the stream's position.
+ */
 function withPark(store: FifoStore, park = store.park): FifoStore {
   const beside: FifoStore['beside'] = (change) => ({
     ...store.beside(change),
@@ -93,8 +103,8 @@ function withPark(store: FifoStore, park = store.park): FifoStore {
 }
 
 /**
- * Creates FIFO processes that share one cursor store and its parked messages, but no in-process
- * state. By default, early messages are nacked.
+ * Creates simulated consumer processes that share one store of stream positions and waiting
+ * messages, but no in-process state. By default, a message that arrives before its turn is nacked.
  */
 export function fifoProcesses(early: FifoParts['early'] = 'nack') {
   const system = manualSystem();

@@ -17,8 +17,8 @@ import { createDocuments, documentsClient } from '../../../tools/simulate/fakes/
 import { recordingPublisher } from '../fakes/recording-publisher.ts';
 
 /**
- * What Firestore bills for an answer: each document, whether it exists or not, and at least one for
- * a query.
+ * The number of reads that Firestore bills for a response: one per document, whether it exists or
+ * not, and at least one per query.
  */
 function readsOf(what: string, answer: unknown): number {
   if (!/^a (read|query|count)/.test(what)) return 0;
@@ -27,10 +27,10 @@ function readsOf(what: string, answer: unknown): number {
 }
 
 /**
- * Processes of one service in virtual time: the real runtime and store, on documents in memory. A
- * subscription gets the topic of its own name. Each call to a service takes `callMs`. A nacked
- * message comes again after `redeliverMs`; by default never. The newest pull gets every message,
- * unless `route` chooses among the open pulls.
+ * Simulates the processes of one service on a virtual clock. They run the real toolkit on an
+ * in-memory Firestore. Each subscription reads the topic of the same name, and each call to a
+ * Google service takes `callMs`. A nacked message is redelivered after `redeliverMs`; by default
+ * never. The newest streaming pull gets every message, unless `route` chooses among the open pulls.
  */
 export function virtualService({
   callMs = 20,
@@ -49,9 +49,12 @@ export function virtualService({
   accepts = (_attributes: OutgoingMessage['attributes']): boolean => true,
   /** Gets each call that creates a task. */
   onTask = (_task: Parameters<Scheduler['schedule']>[0]): void => {},
-  /** Replaces the documents in memory. */
+  /** Opens a store to use instead of the in-memory Firestore. */
   openStore = undefined as ((system: System) => Store<unknown>) | undefined,
-  /** The limit on unacked messages that the client shows. The test must enforce it. */
+  /**
+   * The flow-control limit on unacked messages that the fake Pub/Sub client reports. The fake does
+   * not enforce the limit, so the test must.
+   */
   maxMessages = undefined as number | undefined,
   /** The settings of every queue. */
   queue = {} as object,
@@ -68,7 +71,10 @@ export function virtualService({
   };
   const warnings: string[] = [];
   const nacked: (string | undefined)[] = [];
-  /** While `failure` is set, look-ups fail with that gRPC status, or never answer. */
+  /**
+   * Records the requests for a resource's settings. While `failure` is set, those requests fail
+   * with that gRPC status, or hang.
+   */
   const lookUps = { names: [] as string[], failure: undefined as number | 'hang' | undefined };
   const lookUp = async <T>(name: string, answer: () => T): Promise<T> => {
     const { failure: code } = lookUps;
@@ -84,7 +90,7 @@ export function virtualService({
     isCreated = true;
   };
 
-  /** What delivers each message that is not acked yet. */
+  /** One function per unacked message, which delivers that message again. */
   const unacked = new Set<() => void>();
   const send = (
     topic: string,
@@ -127,7 +133,7 @@ export function virtualService({
       listeners: 0,
       /** The pending timers that would keep a real process alive. */
       timers: new Set<unknown>(),
-      /** While set, listeners report nothing. */
+      /** While true, this process's Firestore listeners receive no snapshots. */
       isDeaf: false,
       isDead: false,
       isPubsubDown: false,
@@ -174,7 +180,8 @@ export function virtualService({
           await state.afterCall(what);
           return answer;
         },
-        // The runtime listens only to queries for one document, so each snapshot is one read.
+        // Delivers a listener's snapshot. The toolkit listens only to queries for one document, so
+        // each snapshot counts as one read.
         here(run) {
           state.reads += 1;
           clock.after(callMs, run);
@@ -265,15 +272,17 @@ export function virtualService({
     lookUps,
     /** The key of each message that was nacked. */
     nacked,
-    /** Publishes past the toolkit. */
+    /** Puts messages on a topic directly, bypassing the toolkit's publisher. */
     deliver,
     unacked: () => unacked.size,
-    /** As after the death of the process that had them. */
+    /**
+     * Redelivers all unacked messages, as Pub/Sub does after the process that held them has died.
+     */
     redeliver: () => [...unacked].forEach((emit) => void emit()),
     pause: time.pause,
     nowMs: time.nowMs,
     keys: () => topics.published.map(({ message }) => message.attributes['ptk-key']),
-    /** Lets time pass until the work has ended. */
+    /** Advances the virtual clock until `work` settles, and returns its result. */
     async settled<T>(work: Promise<T>): Promise<T> {
       const state = { isDone: false };
       void Promise.allSettled([work]).then(() => Object.assign(state, { isDone: true }));

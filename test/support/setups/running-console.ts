@@ -1,6 +1,6 @@
 /**
- * Real: publishers, consumers, the console and Google's clients, in this process. Emulated:
- * Pub/Sub, Firestore and Cloud Tasks.
+ * Setup for end-to-end console tests. Publishers, consumers, the console and Google's clients are
+ * real, and run in this process. Pub/Sub, Firestore and Cloud Tasks are emulated.
  */
 
 import { createServer, type RequestListener } from 'node:http';

@@ -5,7 +5,10 @@ import { system } from '../../../src/shared/core/time.ts';
 import { hangMs } from './until.ts';
 
 const realClock: Clock = { ...system.clock };
-/** The product's pauses between retries are shorter than this, and its default timeouts are not. */
+/**
+ * The toolkit's pauses between retries are shorter than this, and its default timeouts are at least
+ * this long.
+ */
 const shortestTimeoutMs = 2_000;
 const stretchedFrom =
   (fromMs: number): Clock['after'] =>
@@ -13,8 +16,8 @@ const stretchedFrom =
     realClock.after(delayMs < fromMs ? delayMs : Math.max(delayMs, hangMs), run, options);
 
 /**
- * Keeps the readings of the given clock. Pauses between retries pass in real time, and timeouts
- * expire only in a hang.
+ * Wraps a system so that timers of at least `fromMs`, which are timeouts, expire only in a hang.
+ * Shorter timers run in real time. The current time still comes from `base`.
  */
 export const patient = (base: System, fromMs = shortestTimeoutMs): System => ({
   ...base,

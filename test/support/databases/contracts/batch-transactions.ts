@@ -11,7 +11,9 @@ import {
 import { cursorOf, parkedAt } from '../../../../src/testing/contracts/fifo-store.ts';
 import { dedupRecordOf, written } from '../../../../src/testing/contracts/record-store.ts';
 
-/** A store, and a write of the user's own for its transactions. */
+/**
+ * The store to test, and a function that makes an application's write in one of its transactions.
+ */
 export type BatchTransactionsUnderTest<Transaction> = {
   readonly store: Pick<Store<Transaction>, 'batchTransactions' | 'cursors' | 'records'>;
   readonly write: (transaction: Transaction, id: string) => unknown;
@@ -25,7 +27,8 @@ export function batchTransactionsContract<Transaction>(
   open: OpenStore<BatchTransactionsUnderTest<Transaction>>,
 ) {
   /**
-   * Two streams whose number 7 is done and whose number 8 is parked, and the writes that pass both.
+   * Sets up two streams in which message 7 is done and message 8 waits in the database, and the
+   * writes that complete message 8 in both.
    */
   const begin = async () => {
     const { store, write, isWritten } = await open();
@@ -51,7 +54,10 @@ export function batchTransactionsContract<Transaction>(
         await write(transaction, consumer);
         return end();
       });
-    /** Whether each of the writes is there. */
+    /**
+     * Whether the writes were committed: `[true]` if all were, `[false]` if none was, and both
+     * values after a partial commit.
+     */
     const applied = async () => {
       const seen = await Promise.all(
         cursors.map(({ key, place }) => store.cursors.look(key, place)),

@@ -144,7 +144,7 @@ export function deadLetterStoreContract(
   test('watch reports when the next retry is due, at once and after a change', async () => {
     const store = await filled({ a: { state: 'retrying', dueAtMs: 1_000, consumer: 'other' } });
     const { promise, resolve, reject } = Promise.withResolvers<number>();
-    // A watch may repeat a report.
+    // Writes only once, because a watch may call its listener several times for the same state.
     const requestOnce = lazy(() =>
       store.put('b', deadLetterRecordOf({ state: 'retrying', dueAtMs: 7_000 }), 'absent', keepMs),
     );

@@ -25,7 +25,10 @@ export function delayTransactionsContract<T>(
   { test }: ContractHooks,
   open: OpenStore<DelayTransactionsUnderTest<T>>,
 ): void {
-  /** A store with an entry and a mark for each id, due at the given times. */
+  /**
+   * Opens a store with one delayed message per id. Each is marked as still needing its task, and
+   * the mark is due at the given time.
+   */
   const marked = async (dueAtMs: Readonly<Record<string, number>>) => {
     const { delays, delayTransactions: port, transaction } = await open();
     const mark = (id: string, atMs: number) =>
@@ -92,7 +95,7 @@ export function delayTransactionsContract<T>(
   test('watch reports when the next mark is due, at once and after a change', async () => {
     const { port, mark } = await marked({ a: 1_000 });
     const { promise, resolve, reject } = Promise.withResolvers<number>();
-    // A watch may repeat a report.
+    // Writes only once, because a watch may call its listener several times for the same state.
     const markOnce = lazy(() => mark('b', 7_000));
     const onNext = (dueAtMs: number | undefined) => {
       if (dueAtMs === undefined) markOnce().catch(reject);

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 
 /**
- * A new self-signed certificate for Google's API hosts, by `openssl`. Only a process that is given
- * `file` trusts it.
+ * Runs `openssl` to create a self-signed certificate for Google's API host names. Only a process
+ * that is given the returned `file` trusts it.
  */
 export async function makeCertificate(folder: string) {
   const [keyFile, file] = [join(folder, 'key.pem'), join(folder, 'certificate.pem')];

@@ -9,7 +9,7 @@ import {
 
 const ignore = () => {};
 
-/** Passes gRPC calls on to the emulator's ports, over one connection for each. */
+/** Forwards gRPC calls to the emulator, over one connection per emulator port. */
 export function createGrpcForwarder() {
   const sessions = new Map<string, ClientHttp2Session>();
   const sessionTo = (address: string) => {
@@ -65,5 +65,8 @@ export function forwardRest(
   request.pipe(upstream);
 }
 
-/** The emulator knows the account by the port, and would refuse a token of the front. */
+/**
+ * Removes the access token. The emulator identifies the caller by the port that is called, and
+ * would refuse a token that this proxy has issued.
+ */
 const withoutToken = ({ authorization: _, ...others }: IncomingHttpHeaders) => others;

@@ -18,38 +18,43 @@ import { schedulerAnswerOf } from './scheduler.ts';
 import { createTokens } from './tokens.ts';
 
 export type FrontOptions = {
-  /** What the metadata servers name as the project. */
+  /** The project id that the fake metadata servers report. */
   readonly projectId: string;
   /**
-   * What the metadata servers say of a token's lifetime; an hour by default. A token ends only by
-   * `expireTokens`.
+   * The token lifetime that the fake metadata servers report; an hour by default. A token really
+   * expires only when the test calls `expireTokens`.
    */
   readonly tokenSeconds?: number;
   /** The jobs of Cloud Scheduler, which the emulator lacks. */
   readonly jobs?: () => readonly Job[];
 };
 
-/** A call that has reached the front. */
+/** A call that the TLS proxy in front of the emulator has received. */
 export type FrontCall = {
-  /** Absent without a valid token. */
+  /** The caller's service account, or `undefined` if the call had no valid token. */
   readonly account: string | undefined;
   readonly host: string;
   readonly path: string;
   readonly protocol: 'grpc' | 'rest';
-  /** Why the front itself refused it. The emulator lists the refusals of IAM. */
+  /**
+   * Why the proxy itself refused the call, if it did. IAM denials are listed by the emulator
+   * instead.
+   */
   readonly refusal: string | undefined;
 };
 
 export type CloudFront = {
   /**
-   * Starts a metadata server for an account of the emulator.
-   * @returns the variables of a Node process that runs as it; none names an emulator
+   * Starts a fake metadata server for a service account of the emulator.
+   * @returns the environment for a Node process that runs as this account. It contains no emulator
+   *   variable, so Google's clients behave as in production.
    */
   account(email: string, grants?: readonly Grant[]): Promise<Readonly<Record<string, string>>>;
   readonly calls: readonly FrontCall[];
   /**
-   * Ends the access tokens that have been used. A client gets a new one in time only if
-   * `tokenSeconds` is below its margin of some minutes.
+   * Expires the access tokens that have been used. Google's clients refresh a token a few minutes
+   * before its reported expiry, so they replace it in time only if `tokenSeconds` is shorter than
+   * that.
    */
   expireTokens(): void;
   /**
@@ -57,7 +62,7 @@ export type CloudFront = {
    * @returns how many connections there were
    */
   goAway(): number;
-  /** Leaves the emulator running. */
+  /** Stops the proxy, and leaves the emulator running. */
   close(): Promise<void>;
 };
 
@@ -65,7 +70,7 @@ const hostVariables: Readonly<Record<string, string>> = {
   'pubsub.googleapis.com': 'PUBSUB_EMULATOR_HOST',
   'firestore.googleapis.com': 'FIRESTORE_EMULATOR_HOST',
   'cloudtasks.googleapis.com': 'CLOUD_TASKS_EMULATOR_HOST',
-  // The emulator tests the permissions on a service account there.
+  // The emulator's Pub/Sub port also answers permission tests for service accounts.
   'iam.googleapis.com': 'PUBSUB_EMULATOR_HOST',
 };
 
@@ -91,9 +96,9 @@ type Refusal = (typeof refusals)[keyof typeof refusals];
 const ignore = () => {};
 
 /**
- * Google's API hosts on loopback, over TLS, in front of a strict emulator. The front checks tokens
- * and routing headers, and passes each call to the ports of the token's account, so that IAM is the
- * emulator's.
+ * Starts a TLS proxy on loopback that stands in for Google's API hosts. It checks tokens and
+ * routing headers, and forwards each call to the emulator's ports for the token's service account,
+ * so that the emulator enforces IAM.
  */
 export async function startCloudFront(
   emulator: Emulator,
@@ -118,7 +123,10 @@ export async function startCloudFront(
     await once(server.listen(0, '127.0.0.1'), 'listening');
     return (server.address() as AddressInfo).port;
   };
-  /** @returns the emulator's address for the call */
+  /**
+   * Checks a call's token and headers. Returns the emulator address to forward it to, or the reason
+   * for refusing it.
+   */
   const admit = (
     protocol: FrontCall['protocol'],
     authority = '',

@@ -1,7 +1,7 @@
 /**
- * Loaded first by each process behind the front. Google's names lead to the front's port on
- * 127.0.0.1. No name is resolved, and a connection to anything but loopback fails before it is
- * made.
+ * Preloaded into each process that uses the test's TLS proxy. It redirects Google's host names to
+ * the proxy's port on 127.0.0.1. No name is resolved by DNS, and a connection to anything but
+ * loopback fails before it is made.
  */
 
 import dns from 'node:dns';

@@ -10,7 +10,10 @@ export type MetadataParts = {
   readonly identity: Identity;
 };
 
-/** What Google's auth library asks the metadata server of a machine that runs as this account. */
+/**
+ * A fake metadata server, which answers the requests of Google's auth library for a machine that
+ * runs as this account.
+ */
 export function metadataOf({
   projectId,
   account,

@@ -3,7 +3,7 @@ import type { Job } from '../../../../src/shared/backends/google/admin.ts';
 
 const regions = ['us-central1', 'europe-west1'];
 
-/** The two list calls of Cloud Scheduler, with one item in each page. */
+/** Answers Cloud Scheduler's two list requests, with one item per page. */
 export function schedulerAnswerOf(
   url: string,
   grants: readonly Grant[] | undefined,

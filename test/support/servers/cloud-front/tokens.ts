@@ -5,7 +5,7 @@ import type { Account } from '../../../../src/emulator/iam/accounts.ts';
 export function createTokens(lifetimeSeconds: number) {
   const tokens = new Map<string, { readonly account: Account; wasUsed: boolean }>();
   return {
-    /** As a metadata server answers. */
+    /** Issues an access token, in the response format of a metadata server. */
     issue(account: Account) {
       const token = `ya29.${randomUUID()}`;
       tokens.set(token, { account, wasUsed: false });
@@ -17,8 +17,8 @@ export function createTokens(lifetimeSeconds: number) {
       return found?.account;
     },
     /**
-     * A token that is still on its way to a process stays valid, so that a correct client cannot
-     * fail by chance.
+     * Expires only the tokens that have been used. A token that is still on its way to a process
+     * stays valid, so that a correct client cannot fail by chance.
      */
     expireUsed() {
       for (const [token, { wasUsed }] of tokens) if (wasUsed) tokens.delete(token);

@@ -27,20 +27,23 @@ export type HostOptions = {
    */
   readonly env?: Variables | ((url: string) => Variables);
   readonly cwd?: string;
-  /** Requests that one instance takes at once; 80 by default. */
+  /** How many requests one instance serves at once; 80 by default. */
   readonly concurrency?: number;
-  /** 3 by default. Instances that are ending do not count. Requests beyond the capacity wait. */
+  /**
+   * The largest number of instances, not counting those that are shutting down; 3 by default.
+   * Requests wait while all instances are full.
+   */
   readonly maxInstances?: number;
-  /** An instance is ended after so long without a request; never by default. */
+  /** An instance is shut down after this time without a request; never by default. */
   readonly idleMs?: number;
-  /** From SIGTERM to SIGKILL; Cloud Run's 10 s by default. */
+  /** The time from SIGTERM to SIGKILL; by default 10 s, as on Cloud Run. */
   readonly graceMs?: number;
   /**
-   * A request without an answer gets 504 after this time, and no longer gives CPU; Cloud Run's 300
-   * s by default.
+   * An unanswered request gets status 504 after this time, and no longer keeps its instance
+   * running; by default 300 s, as on Cloud Run.
    */
   readonly requestTimeoutMs?: number;
-  /** For the choices of `endRandom`. */
+  /** The seed with which `endRandom` chooses an instance. */
   readonly seed?: number;
   readonly onLine?: (line: string, instance: number) => void;
 };
@@ -58,9 +61,9 @@ export type FreezingHost = {
     readonly requests: number;
   }[];
   /**
-   * Ends one instance that is not ending yet, if there is one. It gets no new request, and those
-   * that it has not answered when it exits get 503.
-   * @returns once it has exited
+   * Ends a random instance that is not shutting down yet, if there is one. The instance gets no new
+   * request, and requests that it has not answered when it exits get status 503. Resolves once the
+   * instance has exited.
    */
   endRandom(signal: EndSignal): Promise<Exit | undefined>;
   /** Scales to zero; the next request starts an instance again. */
@@ -191,8 +194,8 @@ const failureOf = (error: Error): Answer =>
     : { status: 503, body: `the instance is gone: ${error.message}` };
 
 /**
- * Each request has its own connection: a thawed server would close an old one just as the request
- * arrives.
+ * Forwards a request on a new connection. A server that has just been unfrozen would close an old,
+ * idle connection just as the request arrives.
  */
 async function forward(
   { method, url: path, headers }: IncomingMessage,

@@ -17,9 +17,12 @@ export type Exit = {
   readonly sent: EndSignal | undefined;
   readonly code: number | null;
   readonly signal: NodeJS.Signals | null;
-  /** From that signal to the end of the process. */
+  /** The time from the host's first signal to the end of the process. */
   readonly tookMs: number;
-  /** Whether it outlived the grace time after SIGTERM, and got SIGKILL. */
+  /**
+   * Whether the process was still running at the end of the grace period after SIGTERM, and got
+   * SIGKILL.
+   */
   readonly overran: boolean;
 };
 
@@ -37,13 +40,16 @@ export type Instance = {
   readonly exited: Promise<Exit>;
   state(): InstanceState;
   requests(): number;
-  /** The instance has CPU until `request` settles. @throws Error if it ends before it listens */
+  /**
+   * Unfreezes the instance, and keeps it running until `request` settles.
+   * @throws Error if the process ends before it listens on its port
+   */
   serve<Answer>(request: (port: number) => Promise<Answer>): Promise<Answer>;
   end(signal: EndSignal, cause: Exit['cause']): Promise<Exit>;
 };
 
 /**
- * One process, which is stopped whenever it has no request. It has CPU while it starts and after
+ * Starts a process that is frozen whenever it has no request, except during its startup and after
  * SIGTERM.
  */
 export function startInstance({ id, idleMs, graceMs, onLine, ...program }: InstancePlan): Instance {
@@ -130,7 +136,7 @@ export function startInstance({ id, idleMs, graceMs, onLine, ...program }: Insta
   };
 }
 
-/** Cloud Run's default startup probe. */
+/** Whether the port accepts a TCP connection, which is Cloud Run's default startup probe. */
 const accepts = (port: number) =>
   new Promise<boolean>((resolve) => {
     const socket = connect(port, '127.0.0.1', () => {
