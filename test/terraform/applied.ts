@@ -7,7 +7,10 @@ export type Applied = {
   readonly projectId: string;
   readonly stage: Stage;
   readonly deployment: Deployment;
-  /** With Google's URLs; `stage.environment` turns them into local ones. */
+  /**
+   * Terraform's outputs. They contain Google's URLs, which `stage.environment` turns into local
+   * ones.
+   */
   readonly outputs: Readonly<Record<string, unknown>>;
   /** The same deployment with other inputs. */
   with(variables: Case['variables']): Deployment;
@@ -19,8 +22,9 @@ type Options = Partial<Pick<StageOptions, 'container' | 'seed'>> & {
 };
 
 /**
- * Applies a case to the emulator and starts its deployables, each as its own account.
- * @throws Error with what Terraform refused
+ * Applies a Terraform configuration to the emulator, and starts its functions and services, each as
+ * its own service account.
+ * @throws Error with Terraform's error messages
  */
 export async function applied(
   binary: string,

@@ -12,7 +12,10 @@ export type Case = {
   readonly variables: Readonly<Record<string, unknown>>;
   /** The resources that exist in the project before the apply. */
   readonly existing?: readonly Resource[];
-  /** The address type of the Cloud SQL instance that the case's traffic test needs. */
+  /**
+   * If set, the test that sends messages through this deployment starts a fake Cloud SQL instance
+   * with this type of IP address.
+   */
   readonly cloudSql?: 'PRIMARY' | 'PRIVATE';
 };
 
@@ -27,7 +30,10 @@ export const enabledApis: readonly Resource[] = [
   ...everyApi.map((service) => existing('google_project_service', { service })),
 ];
 
-/** The input `postgres` for the instance and the secret of `hooks/cloud-sql.ts`. */
+/**
+ * The value of the Terraform variable `postgres` that selects the fake Cloud SQL instance and
+ * secret of `hooks/cloud-sql.ts`.
+ */
 export const existingPostgres = {
   connection_name: `${projectId}:europe-west1:main`,
   secret: 'database-url',
@@ -36,21 +42,30 @@ export const existingSecret = existing('google_secret_manager_secret', {
   secret_id: existingPostgres.secret,
 });
 
-/** Used by traffic tests, and to detect most of the planted faults. */
+/**
+ * A deployment with every feature on. Tests send messages through it, and use it to detect most of
+ * the deliberate mistakes in `planted/`.
+ */
 export const everyFeatureCase: Case = {
   name: 'every feature',
   folder: '.',
   variables: { project_id: projectId, features: everyFeature },
 };
 
-/** Dedup with its keys in Memorystore. Traffic tests also use this case. */
+/**
+ * The dedup function, with its keys in Memorystore. Tests also send messages through this
+ * deployment.
+ */
 export const redisCase: Case = {
   name: 'redis',
   folder: '.',
   variables: { project_id: projectId, dedup_backend: 'redis' },
 };
 
-/** Every feature, on an instance that has only a private address. Used by traffic tests. */
+/**
+ * Every feature, on a Cloud SQL instance that has only a private address. Tests send messages
+ * through this deployment.
+ */
 export const postgresCase: Case = {
   name: 'postgres',
   folder: '.',
@@ -66,14 +81,20 @@ export const postgresCase: Case = {
   cloudSql: 'PRIVATE',
 };
 
-/** Has the stores and the release service that `everyFeatureCase` lacks. */
+/**
+ * Uses the databases, and the kind of service for publishing delayed messages, that
+ * `everyFeatureCase` does not use.
+ */
 export const postgresAndRedisCase: Case = {
   ...postgresCase,
   name: 'postgres, redis and the release function',
   variables: { ...postgresCase.variables, dedup_backend: 'redis', delay: { release: 'function' } },
 };
 
-/** The release service as a function, with the longest names. Used by traffic tests. */
+/**
+ * Delayed messages are published by a function instead of App Engine, and all names have the
+ * maximum length. Tests send messages through this deployment.
+ */
 export const releaseFunctionCase: Case = {
   name: 'release function',
   folder: '.',
@@ -85,7 +106,10 @@ export const releaseFunctionCase: Case = {
   },
 };
 
-/** Both kinds of release service, while the tasks of the previous kind drain. */
+/**
+ * A deployment that is switching the service that publishes delayed messages between App Engine and
+ * a function. Both exist until the old service's tasks have run.
+ */
 const switchingCase = (release: 'function' | 'app_engine'): Case => ({
   name: `switching to ${release}`,
   folder: '.',
@@ -148,7 +172,7 @@ export const usedProjectCase: Case = {
 };
 
 export const billingRoute = { topic: 'orders', url: 'https://billing.example.com/events' };
-/** Its name is too long for the id of an invoker account. */
+/** A route name that is too long to fit in the id of the service account that invokes the route. */
 export const longRouteName = 'customer-reminders';
 /** Routes on a new and an existing topic, with the delay function. */
 export const routesCase: Case = {

@@ -4,7 +4,10 @@ import type { Provider } from './provider/server.ts';
 import type { Shown } from './rules/world.ts';
 import { type Outcome, type Terraform, terraformIn } from './terraform.ts';
 
-/** One root module on one provider. Each step resolves to Terraform's error messages. */
+/**
+ * Runs Terraform commands on one root module. `init`, `plan` and `apply` resolve to Terraform's
+ * error messages, which are empty on success.
+ */
 export type Deployment = {
   readonly terraform: Terraform;
   init(): Promise<readonly string[]>;
@@ -12,7 +15,7 @@ export type Deployment = {
   /** The planned state. `shown` is empty if the plan fails. */
   foreseen(): Promise<{ readonly refused: readonly string[]; readonly shown: Shown }>;
   apply(): Promise<readonly string[]>;
-  /** What was applied. */
+  /** The current Terraform state and its outputs. */
   state(): Promise<Shown & { readonly outputs: Readonly<Record<string, unknown>> }>;
   /** The changes that a new plan would make. Empty if the state matches the configuration. */
   changes(): Promise<readonly string[]>;
@@ -48,7 +51,7 @@ export function deploymentOf(
     JSON.parse((await terraform.run('show', '-json', 'next.tfplan')).stdout);
   return {
     terraform,
-    // Loading the modules of tests/ would take most of the time.
+    // Skips the modules in tests/, because loading them would take most of the time of `init`.
     init: () => step('init', '-test-directory=none', ...plain),
     plan: () => step('plan', ...plain),
     async foreseen() {

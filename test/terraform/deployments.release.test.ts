@@ -24,14 +24,18 @@ function applyOnce(name: keyof typeof deployments): void {
   });
 }
 
-/** These tests come last in a suite, because the check `apply` changes the state. */
+/**
+ * Defines the tests that insert deliberate mistakes into the modules, and expect a check to find
+ * them. Call this last in a suite, because the check `apply` changes the Terraform state.
+ */
 function testPlantedFaults(name: keyof typeof deployments): void {
   for (const check of ['plan', 'rules', 'apply'] as const) {
     const all = faultsFoundBy(check).filter(
       ({ deployment = 'everyFeature' }) => deployment === name,
     );
     if (all.length === 0) continue;
-    // A search plants each fault alone, which shows that no other fault caused its finding.
+    // `test:search` inserts each mistake on its own, which shows that no other mistake caused its
+    // finding.
     for (const faults of searchSize({ usual: [all], search: all.map((fault) => [fault]) })) {
       const subject = faults.length > 1 ? `${faults.length} planted faults` : faults[0]?.kind;
       test(`the check "${check}" finds ${subject}`, { timeout }, async () => {

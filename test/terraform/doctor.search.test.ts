@@ -21,8 +21,8 @@ const probes = ['once', 'in order', 'transaction', 'delay', 'cancel', 'dead lett
 const onDatabase = ['indexes', 'TTL and exemptions'];
 
 /**
- * The exit code, the findings, and the steps on the database that passed. The others must be listed
- * as not applicable.
+ * Runs `doctor`, and returns its exit code, its findings and the results of its database checks and
+ * probes. A check that `doctor` reports as not applicable is left out.
  */
 async function doctor(env: Readonly<Record<string, string>>, ...flags: readonly string[]) {
   const [code, stdout] = await runInProcess(['doctor', '--json', ...flags], env);

@@ -3,7 +3,7 @@ import type { Deployment } from './deployment.ts';
 import { held, openProjectWith, writeImports } from './existing-resources.ts';
 import { worldOf } from './rules/world.ts';
 
-/** Each test applies several times. */
+/** A long timeout, because each test runs `terraform apply` several times. */
 const timeout = 600_000;
 
 test('an existing database fails the apply, and is used with create = false', {
@@ -81,7 +81,7 @@ test('a Valkey with the former default node type is resized in place, and nothin
     const [cache] = worldOf(await deployment.state()).all('google_memorystore_instance');
     return { ...cache?.values };
   };
-  // The first version supported only this node type.
+  // The module's first version supported only this node type.
   const first = withVariables({ ...valkey, cache: { node_type: 'SHARED_CORE_NANO' } });
   expect(await first.apply()).toEqual([]);
   const before = await cacheOf(first);

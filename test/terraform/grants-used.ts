@@ -8,7 +8,7 @@ const isOfBuild = ({ account, role }: AppliedGrant) =>
   /-(builder|release)@|@appspot\./.test(account) &&
   /^roles\/(storage\.(admin|objectViewer)|artifactregistry\.writer|logging\.logWriter)$/.test(role);
 
-/** Grants that no traffic on the emulator can use, by the reason. */
+/** Recognizes the IAM grants that no call to the emulator can use. Each key is the reason. */
 const notExercised: Readonly<Record<string, (grant: AppliedGrant) => boolean>> = {
   'nothing is built or logged here; rules/identities.ts checks the grants of builds': isOfBuild,
   "the emulator forwards dead letters without Pub/Sub's agent; rules/dead-letters.ts checks its grants":
@@ -49,8 +49,9 @@ export const unusedGrants = (stage: Used): readonly string[] =>
     .map(({ account, role, on }) => `${account} has not used ${role} on ${on}`);
 
 /**
- * A function starts before its subscription, which needs its URL. So its first look-up fails, and
- * `unusedGrants` shows whether it looks again.
+ * Whether this is a function's grant on its own subscription. The subscription needs the function's
+ * URL and so is created later, which makes the function's first read of it fail. `unusedGrants`
+ * shows whether the function tries again.
  */
 const isGrantedAfterStart = (cloud: Stage['cloud'], account: string, resource: string) =>
   /-(dedup|fifo|route-.+)@/.test(account) &&
@@ -58,7 +59,7 @@ const isGrantedAfterStart = (cloud: Stage['cloud'], account: string, resource: s
     (grant) => grant.account === account && grant.on === resource,
   );
 
-/** The permissions that a call lacked, also where the program went on without them. */
+/** The permissions that were denied to any call, even if the program continued without them. */
 export const missingGrants = ({
   cloud,
   emulator,

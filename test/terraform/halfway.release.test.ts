@@ -54,7 +54,8 @@ const highest = {
   drained: ['routes.billing.topic', 'routes.billing.filter', 'delay.target_topics'],
 };
 const inputs = {
-  // With the delay function, keys live longer than the longest retention.
+  // Delays are turned off here, because with them handled keys are kept for longer than any
+  // subscription retains messages.
   'lowest, without delay': { ...lowest, features: { ...features, delay: false } },
   lowest,
   highest,

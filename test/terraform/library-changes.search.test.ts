@@ -14,7 +14,10 @@ const first = {
   topics: { orders: {} },
   subscriptions: { shipping },
 };
-/** What a later apply adds must be guarded as well as what the first one made. */
+/**
+ * The inputs of the second apply. The resources that it adds must be protected against harmful
+ * changes just like those of the first apply.
+ */
 const deployed = {
   ...first,
   topics: { orders: {}, refunds: {} },

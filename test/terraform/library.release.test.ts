@@ -36,8 +36,8 @@ test('a push service and an exactly-once pull service work with their environmen
     stage.emulator.pubsub.subscriptions().find(({ name }) => name.endsWith('/billing')),
   ).toMatchObject({ enableExactlyOnceDelivery: true, retainAckedMessages: true });
   expect(await stage.fire('shop-work')).toMatchObject({ status: 200 });
-  // Each relay tries the entries of a shared outbox, and leaves those that it may not publish to
-  // their owner.
+  // An expected denial: services that share an outbox each try to publish all its entries, and
+  // leave an entry to its owner if they lack the permission.
   const ofOthers = `${account('billing-service')} lacks pubsub.topics.publish on ${topic('orders')}`;
   expect(missingGrants(stage).filter((missing) => missing !== ofOthers)).toEqual([]);
 

@@ -2,7 +2,10 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Case } from './cases.ts';
 import { openSimulated } from './simulated.ts';
 
-/** Defines a test for each case, from its first apply to its destruction. */
+/**
+ * Defines one test per Terraform configuration, which covers everything from the first apply to the
+ * destroy.
+ */
 export function testLifecycles(cases: readonly Case[]): void {
   test.each(cases)(
     '$name: applies, follows every rule, has an empty second plan, and is destroyed',

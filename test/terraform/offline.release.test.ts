@@ -28,7 +28,8 @@ test('terraform init does not ask a registry for a missing provider', async () =
   expect(sentence(errorsOf(await init()))).toContain(source);
   expect(connections).toBe(0);
 
-  // Terraform's default configuration does ask.
+  // Shows that the test can fail: with its default configuration, Terraform does contact the
+  // registry.
   await init({ TF_CLI_CONFIG_FILE: '/dev/null' });
   expect(connections).toBeGreaterThan(0);
 });

@@ -14,7 +14,10 @@ import { projectId } from './cases.ts';
 import { needTerraform } from './terraform-needed.ts';
 
 const timeout = 900_000;
-/** Far above the subscription's back-off in this test. */
+/**
+ * The wait that the service requests before a retry. It is far longer than the subscription's
+ * back-off in this test.
+ */
 const retryAfterMs = 5_000;
 
 /**
@@ -58,7 +61,10 @@ const traffic = {
   fifo: { sent: [1, 4, 3, 2, 2, 4], calls: ['1', '2!', '2!', '3', '4'] },
 };
 
-/** The apply that adds the grant may take longer than ten attempts. */
+/**
+ * Removes the limit on attempts, because the apply that adds the grant may take longer than ten
+ * attempts.
+ */
 const noLimit = { dedup: {}, fifo: { FIFO_MAX_ATTEMPTS: '0' } };
 
 test.each(['dedup', 'fifo'] as const)(

@@ -26,7 +26,7 @@ const variables = {
   CONSUMER: 'billing',
 };
 
-/** The roles in a row of the table. */
+/** The IAM roles that the table in `terraform/README.md` lists for `who`. */
 function rolesOf(who: string): readonly string[] {
   const row = page.split('\n').find((line) => line.startsWith(`| ${who} |`));
   if (!row) throw new Error(`terraform/README.md has no row for ${who}`);
@@ -38,8 +38,9 @@ function rolesOf(who: string): readonly string[] {
 }
 
 /**
- * A stored dead letter and one on the topic alone, two delayed messages that no test waits for, and
- * a stream whose third message is parked behind the delayed second.
+ * Sets up data for the commands to act on: a dead letter in the database, another that is only on
+ * the dead-letter topic, two delayed messages that no test waits for, and a stream whose third
+ * message waits for its delayed second message.
  */
 async function populated() {
   const emulator = await startEmulator({ strict: true });
@@ -139,7 +140,10 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
   'the console, with actions': actInConsole,
 };
 
-/** Outside a search, only the rows that use the most APIs run. */
+/**
+ * Outside `test:search`, tests only those rows of the table of roles whose commands use the most
+ * APIs.
+ */
 const selected = searchSize({ usual: /doctor|streams resume|with actions/, search: /./ });
 const tested = Object.entries(rows).filter(([who]) => selected.test(who));
 

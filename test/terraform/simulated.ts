@@ -22,7 +22,10 @@ export async function openSimulated(one: Case) {
     await close();
     throw new Error(errors.join('\n'));
   }
-  /** Each returns its findings. `planted/fault.ts` describes the checks. */
+  /**
+   * The checks that can detect a mistake in the modules. Each returns a list of problems.
+   * `planted/fault.ts` describes them.
+   */
   const checks = {
     plan: deployment.plan,
     async rules() {

@@ -9,8 +9,8 @@ import { needTerraform } from './terraform-needed.ts';
 
 const timeout = 900_000;
 /**
- * An apply kills the release. If that holds an occurrence, its lease of a minute must end, and the
- * task backs off meanwhile.
+ * An apply kills the service that publishes delayed messages. If that service was publishing a
+ * scheduled message, its one-minute lease must expire first, and the task backs off meanwhile.
  */
 const afterKillMs = 240_000;
 const features = { dedup: false, delay: true, observability: false };

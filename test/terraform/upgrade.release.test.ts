@@ -99,7 +99,7 @@ test('routes of 0.5.0 lose nothing in an upgrade, and only their relay with rout
   timeout,
 }, async () => {
   const { variables } = routesAndReleaseFunctionCase;
-  // Postgres has no indexes to plan.
+  // Uses Postgres, so that the plan has no Firestore indexes to include.
   const onPostgres = { ...variables, postgres: existingPostgres };
   const { deployment, withInputs } = await upgraded(
     { ...routesAndReleaseFunctionCase, variables: onPostgres },

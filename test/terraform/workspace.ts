@@ -20,7 +20,7 @@ export type Edit = { readonly file: string; readonly from: string; readonly to: 
 
 export type Workspace = { /** The copied tree. */ readonly root: string; remove(): void };
 
-/** Points the shop's copy at the copied modules. */
+/** Edits that make the copied shop example use the copied Terraform modules. */
 const shopSources = ['orders', 'billing', 'shipping'].map((name) => ({
   file: `examples/shop/${name}.tf`,
   from: '"../../../terraform/modules/library"',

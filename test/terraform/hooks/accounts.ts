@@ -3,7 +3,9 @@ import type { Cloud, Resource } from '../provider/cloud.ts';
 import type { Hook, Hooks } from '../provider/hooks.ts';
 import { objectsOf, text, type Values } from '../provider/values.ts';
 
-/** An applied `_iam_member`. `on` is a full resource name. */
+/**
+ * An IAM grant (`…_iam_member`) that Terraform has applied. `on` is the full name of the resource.
+ */
 export type AppliedGrant = { readonly account: string; readonly role: string; readonly on: string };
 
 const inProject = ({ project }: Values) => `projects/${text(project)}`;
@@ -59,12 +61,15 @@ export type Accounts = {
   envOf(email: string, cloud: Cloud): Promise<Readonly<Record<string, string>>>;
 };
 
-/** Keeps each account of a strict emulator at exactly the grants that are applied. */
+/**
+ * Keeps the permissions of each service account in the emulator equal to the grants that Terraform
+ * has applied.
+ */
 export function createAccounts(emulator: Pick<Emulator, 'account'>): Accounts {
   const opened = new Set<string>();
   const envOf = async (email: string, cloud: Cloud) => {
-    // Grants are read after the ports are open, so that a later change is never overwritten by an
-    // earlier one.
+    // Opens the account's ports before reading its grants, so that grants read before this wait
+    // cannot overwrite a later change.
     await emulator.account(email);
     opened.add(email);
     const grants = grantsIn(cloud.all()).filter(

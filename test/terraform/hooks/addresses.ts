@@ -11,15 +11,18 @@ const runUrl = /https:\/\/([a-z0-9-]+)-\d+\.[a-z0-9-]+\.run\.app/g;
 export const owner = 'owner@example.com';
 
 export type Addresses = {
-  /** The front of each Cloud Run service, by its name. */
+  /** The local proxy that stands in for Cloud Run's front end, for each service name. */
   readonly fronts: ReadonlyMap<string, Front>;
-  /** Tells a service's front where it listens. */
+  /** Tells a service's proxy the local port on which the service listens. */
   serve(service: string, port: number): void;
-  /** The variables with which a process gets OIDC tokens of this account, which the fronts accept. */
+  /**
+   * The environment variables with which a process gets OIDC tokens for this account. The services'
+   * proxies accept those tokens.
+   */
   metadataFor(email: string): Promise<Metadata['env']>;
   /**
-   * The same value with each URL of Cloud Run replaced by that of its front on loopback. The
-   * service need not exist yet.
+   * Returns the value with each Cloud Run URL replaced by the loopback URL of that service's proxy.
+   * The service need not exist yet.
    */
   local<Value>(value: Value, cloud: Cloud): Promise<Value>;
   close(): Promise<void>;
@@ -65,8 +68,8 @@ export function createAddresses(identity: Identity): Addresses {
 }
 
 /**
- * The same hooks, which create and update things with local addresses. Terraform's state keeps
- * Google's.
+ * Wraps the hooks so that they create and update resources with loopback URLs. Terraform's state
+ * keeps Google's URLs.
  */
 export const withLocalAddresses = (hooks: Hooks, { local }: Addresses): Hooks =>
   Object.fromEntries(

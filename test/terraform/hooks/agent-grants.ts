@@ -3,8 +3,8 @@ import { grantsIn } from './accounts.ts';
 import type { Stage } from './stage.ts';
 
 /**
- * The stage keeps grants with their accounts. Doctor reads those of Pub/Sub's service agent in the
- * policies, so the applied ones are put there.
+ * Copies the applied grants of Pub/Sub's service agent into the emulator's IAM policies, where
+ * `doctor` reads them. The test setup otherwise stores grants only per account.
  */
 export async function serveAgentGrants({ cloud, env }: Stage): Promise<void> {
   for (const { account, role, on } of grantsIn(cloud.all())) {

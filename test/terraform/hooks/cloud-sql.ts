@@ -42,7 +42,7 @@ export async function startCloudSql(emulator: Emulator, cloudOf: () => Cloud, ip
   const servers: Server[] = [];
   const sockets = new Set<Socket>();
   const used = new Set<string>();
-  /** As `echo` would store it. */
+  /** The secret's value ends with a newline, as it would if a user had stored it with `echo`. */
   const url = `postgres://${postgres.login}@/postgres?host=/cloudsql/${connectionName}\n`;
 
   const listen = async (server: Server, at: net.ListenOptions = { host: '127.0.0.1', port: 0 }) => {
@@ -104,9 +104,12 @@ export async function startCloudSql(emulator: Emulator, cloudOf: () => Cloud, ip
 
   return {
     postgres,
-    /** `EMAIL ROLE` for each grant that a call has needed. */
+    /** The grants that calls have needed so far, each as `EMAIL ROLE`. */
     used: used as ReadonlySet<string>,
-    /** The variables that lead a deployable's calls of Google's hosts to the stand-ins. */
+    /**
+     * The environment variables that redirect a function's calls to Google's hosts to the local
+     * fakes.
+     */
     async envOf(email: string): Promise<Readonly<Record<string, string>>> {
       const account = await emulator.account(email);
       const metadata = metadataOf({ projectId, account, tokens, identity: emulator.identity });

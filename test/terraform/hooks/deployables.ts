@@ -53,9 +53,9 @@ export type Deployables = {
 };
 
 /**
- * Returns a function that runs tasks one at a time, even after a failure. A deployable allows five
- * seconds to load its client and reach its database. On a busy machine, simultaneous starts would
- * spend longer than that on loading alone.
+ * Returns a function that runs tasks one at a time, even after a failure. It is used to start
+ * services: each has five seconds to load its client and reach its database, and on a busy machine,
+ * simultaneous starts would spend longer than that on loading alone.
  */
 export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
   let last: Promise<unknown> = Promise.resolve();
@@ -67,8 +67,8 @@ export function inTurn(): <T>(begin: () => Promise<T>) => Promise<T> {
 }
 
 /**
- * Real deployables of `npm run build`, with Terraform's environment, the emulator's addresses for
- * their accounts, and a longer startup timeout.
+ * Runs the real functions and services that `npm run build` produces. Each gets the environment
+ * that Terraform declares, the emulator's addresses for its account, and a longer startup timeout.
  */
 export function createDeployables({
   accounts,
@@ -89,7 +89,10 @@ export function createDeployables({
     ...(await accounts.envOf(String(email), cloud)),
     PROBE_TIMEOUT_MS: '50000',
   });
-  /** Without the stand-ins, a deployable on Postgres would call Google. */
+  /**
+   * A function on Postgres must be redirected to the fake Cloud SQL, or it would call Google's
+   * APIs.
+   */
   const deployedAs = async (email: unknown, variables: unknown, cloud: Cloud) => {
     if (texts(variables).STORE !== 'postgres') return runningAs(email, cloud);
     if (!cloudSql) throw new Error('the stage has no Cloud SQL instance');
@@ -117,7 +120,8 @@ export function createDeployables({
       service?.environment_variables,
       cloud,
     );
-    // On Postgres, the function already has a metadata server, which also issues the sink's tokens.
+    // A function that calls a private service needs a metadata server for its OIDC tokens. On
+    // Postgres it already has one.
     const metadata =
       !('GCE_METADATA_HOST' in ofTest) &&
       texts(service?.environment_variables).SINK_AUDIENCE &&

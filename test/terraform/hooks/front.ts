@@ -22,7 +22,10 @@ export type FrontParts = {
   readonly removesSignatures?: boolean;
 };
 
-/** Every service accepts the audience of `gcloud auth print-identity-token`. */
+/**
+ * Stands for the audience of tokens from `gcloud auth print-identity-token`, which every Cloud Run
+ * service accepts.
+ */
 export const gcloudAudience = 'gcloud';
 
 const issuers = ['https://accounts.google.com'];

@@ -16,11 +16,11 @@ export async function startMigratedPostgres() {
     GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN SCHEMA pubsub_toolkit TO toolkit`);
   return {
     port: server.port,
-    /** The superuser's. */
+    /** The superuser's connection URL. */
     url: server.url,
     password,
     login: `toolkit:${password}`,
-    /** The superuser's, for publishers in the test's process. */
+    /** A connection as the superuser, for publishers in the test's process. */
     database: postgres(pool),
     async close() {
       await pool.end();

@@ -14,8 +14,8 @@ import { fireJob } from './scheduler.ts';
 import { tasksHooks } from './tasks.ts';
 
 /**
- * Runs Terraform's resources locally: an emulator in production mode, and the deployables, each
- * with its own service account.
+ * A local stand-in for a Google Cloud project: an emulator in production mode, and the functions
+ * and services that Terraform deploys, each with its own service account.
  */
 export type Stage = {
   readonly provider: Provider;
@@ -25,14 +25,14 @@ export type Stage = {
   /** For clients in this process: `PUBSUB_EMULATOR_HOST` and the others. */
   readonly env: Readonly<Record<string, string>>;
   readonly fronts: Addresses['fronts'];
-  /** Puts a server of the test behind the front of a Cloud Run service. */
+  /** Routes the requests for a Cloud Run service to a server that the test runs. */
   readonly serve: Addresses['serve'];
-  /** Replaces each URL of Cloud Run with the URL of its front. */
+  /** Replaces each Cloud Run URL in the text with the loopback URL of that service's proxy. */
   local(text: string): Promise<string>;
   readonly restart: Deployables['restart'];
   /**
-   * The variables of a process that has an output's variables and runs as an account, or else as
-   * the owner.
+   * Builds a process's environment from a Terraform output that lists variables. The process runs
+   * as `account`, or by default as the project's owner.
    */
   environment(output: unknown, account?: unknown): Promise<Readonly<Record<string, string>>>;
   /** What the deployables have logged, with the name of the function or service. */
@@ -51,7 +51,10 @@ export type StageOptions = {
   readonly containerOverrides?: DeployablesParts['containerOverrides'];
   readonly secretVariable?: DeployablesParts['secretVariable'];
   readonly beforeFunction?: DeployablesParts['beforeFunction'];
-  /** Starts the instance of `existingPostgres`, with this kind of address. */
+  /**
+   * If set, starts the fake Cloud SQL instance that `existingPostgres` names, with this type of IP
+   * address.
+   */
   readonly cloudSql?: IpType | undefined;
 };
 

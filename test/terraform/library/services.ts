@@ -29,7 +29,10 @@ export async function appliedExample(
   return deployed;
 }
 
-/** Applies only the library module until the test ends. `env` belongs to the service's account. */
+/**
+ * Applies only `modules/library`, until the test ends. The returned `env` makes a process run as
+ * the service account that the module creates.
+ */
 export async function appliedModule(more: Partial<Case>, edits: readonly Edit[] = []) {
   const variables = {
     project_id: projectId,
@@ -60,7 +63,10 @@ export async function startWorker(env: Environment, subscription: string, topic:
   return { url, lines };
 }
 
-/** Has a service publish its messages, while the broker duplicates and reorders deliveries. */
+/**
+ * Makes the service at `url` publish its test messages, while the emulator duplicates and reorders
+ * deliveries.
+ */
 export async function place(
   { emulator }: Stage,
   url: string,
@@ -75,8 +81,9 @@ export async function place(
 }
 
 /**
- * Waits until a subscription is done, and expects each message once, the stream in order, none
- * early, and the dead letter in its topic.
+ * Waits until a subscription has handled the test messages. Expects that each ran once, that the
+ * stream ran in order, that no delayed message was early, and that the dead letter reached its
+ * topic.
  */
 export async function expectHandled(
   { emulator }: Stage,
@@ -122,7 +129,10 @@ export async function skippedByDoctor(
   return probes.filter((probe) => notChecked.some(({ what }) => what === probe));
 }
 
-/** Lets the shop publish, and its own push subscription handle the messages. */
+/**
+ * Makes the `shop` service publish the test messages, and expects that its own push subscription
+ * handles them.
+ */
 export async function trafficOfShop(
   { stage }: Applied,
   { PUSH_AUDIENCE: audience = '', PUSH_ACCOUNT: email = '' },

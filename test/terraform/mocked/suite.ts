@@ -18,7 +18,10 @@ const listed = {
   variables: ['variables'],
   rules: ['rules'],
 };
-/** The files of `terraform/tests/`, by the test file that runs them. A new file joins `integrations`. */
+/**
+ * The files of `terraform/tests/`, grouped by the Vitest file that runs them. A file that is not
+ * listed belongs to the group `integrations`.
+ */
 export const mockedFiles = {
   ...listed,
   integrations: allNames.filter((name) => !Object.values(listed).flat().includes(name)),

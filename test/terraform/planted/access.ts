@@ -3,7 +3,10 @@ import type { Planted } from './fault.ts';
 const functionModule = 'modules/functions/main.tf';
 const subscriptionModule = 'modules/subscription/main.tf';
 
-/** Planted faults in IAM grants, enabled APIs and their order of creation. */
+/**
+ * Deliberate mistakes in IAM grants, enabled APIs and their order of creation, which the checks
+ * must find.
+ */
 export const accessFaults: readonly Planted[] = [
   {
     kind: 'pushes whose tokens the service agent may not sign',
@@ -107,7 +110,8 @@ export const accessFaults: readonly Planted[] = [
     kind: 'a function that is made before its grants',
     edits: [
       { file: 'deployables.tf', from: '    google_project_iam_member.datastore_user,\n', to: '' },
-      // Each function also waits for the release function, whose URL is among its settings.
+      // Each function also depends on the function that publishes delayed messages, because that
+      // function's URL is among its settings.
       {
         file: 'deployables.tf',
         from: 'module.services, google_project_iam_member.datastore_user, ',

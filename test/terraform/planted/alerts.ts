@@ -2,7 +2,7 @@ import type { Planted } from './fault.ts';
 
 const observability = 'modules/observability/main.tf';
 
-/** Planted faults in alerts. */
+/** Deliberate mistakes in alerts, which the checks must find. */
 export const alertFaults: readonly Planted[] = [
   {
     kind: 'an alert that names a command which does not run',

@@ -1,8 +1,8 @@
 import type { Planted } from './fault.ts';
 
 /**
- * Planted input changes that endanger waiting messages in an existing deployment. A changed default
- * affects every deployment that omits the input.
+ * Deliberate input changes that endanger waiting messages in an existing deployment, and that the
+ * checks must find. A changed default affects every deployment that omits the input.
  */
 export const changeFaults: readonly Planted[] = [
   {

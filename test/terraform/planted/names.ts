@@ -2,7 +2,7 @@ import type { Planted } from './fault.ts';
 
 const alertModule = 'modules/observability/main.tf';
 
-/** Planted faults in which a setting refers to a missing or wrong resource. */
+/** Deliberate mistakes in which a setting refers to a missing or wrong resource. */
 export const nameFaults: readonly Planted[] = [
   {
     kind: 'a misspelled dead-letter topic',

@@ -2,7 +2,7 @@ import type { Planted } from './fault.ts';
 
 const subscriptionModule = 'modules/subscription/main.tf';
 
-/** Planted faults in which a resource is misconfigured for its purpose. */
+/** Deliberate mistakes in which a resource is misconfigured for its purpose. */
 export const settingFaults: readonly Planted[] = [
   {
     kind: 'a TTL that is not deployed',

@@ -3,7 +3,7 @@ import type { Planted } from './fault.ts';
 const functionModule = 'modules/functions/main.tf';
 const subscriptionModule = 'modules/subscription/main.tf';
 
-/** Faults in the source that do not depend on any variable. */
+/** Deliberate mistakes in the Terraform source that do not depend on any variable. */
 export const sourceFaults: readonly Planted[] = [
   {
     kind: 'a syntax error',

@@ -10,7 +10,7 @@ export type Resource = { readonly type: string; readonly values: Values };
 export type Cloud = {
   /** The project that the provider is configured with. */
   readonly project: Project;
-  /** Made by Terraform and not yet deleted. */
+  /** The resources that Terraform has created and not yet deleted. */
   all(type?: string): readonly Resource[];
   find(type: string, id: string): Values | undefined;
   /**

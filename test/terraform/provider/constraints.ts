@@ -44,8 +44,9 @@ const oidc = (block: string): Readonly<Record<string, Constraint>> => ({
 });
 
 /**
- * Limits of Google's APIs, by type and path. Google's provider does not check most of them. The rest
- * concern names and members, whose real values a mocked test does not have.
+ * The limits that Google's APIs enforce, by resource type and attribute path. Google's provider
+ * does not check most of them. It does check names and IAM members, but a test with `mock_provider`
+ * does not have their real values.
  */
 export const constraints: Readonly<Record<string, Readonly<Record<string, Constraint>>>> = {
   google_pubsub_topic: {

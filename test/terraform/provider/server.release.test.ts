@@ -70,7 +70,7 @@ afterEach(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-/** Changes the configuration. */
+/** Replaces a text in the Terraform configuration. */
 const edit = (from: string, to: string) => {
   const text = readFileSync(join(folder, 'main.tf'), 'utf8');
   expect(text).toContain(from);

@@ -10,7 +10,7 @@ import { cloudRunServices, deployedVariables, openProject, routeTo } from './pro
 
 const timeout = 1_800_000;
 
-/** Postgres has no indexes to apply. */
+/** Uses Postgres, so that the apply has no Firestore indexes to create. */
 const small = { postgres: existingPostgres, features: { observability: false } };
 
 const unknownVariableError = 'Provider produced inconsistent final plan';

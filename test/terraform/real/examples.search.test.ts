@@ -8,7 +8,9 @@ const routesWithUnknownUrl: Readonly<Record<string, readonly string[]>> = {
   'verify-cloud': ['ptk-verify-route-sink'],
 };
 
-/** What "Destroy" in `terraform/README.md` says that a destroy keeps. */
+/**
+ * The resources that `terraform destroy` keeps, according to "Destroy" in `terraform/README.md`.
+ */
 const keptByDestroy = [
   /^appengine\/apps\/[^/]+(\/services\/default\/versions\/live)?$/,
   /^firestore\/projects\/[^/]+\/databases\/[^/]+$/,

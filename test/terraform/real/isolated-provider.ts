@@ -57,7 +57,7 @@ export async function startIsolatedProvider(
     command: 'unshare',
     cwd,
     args: [...unshareArguments, process.execPath, launcher, program, socketPath],
-    // The home folder hides the user's credentials.
+    // A temporary home folder keeps the provider from finding the developer's credentials.
     env: { ...providerSettings, HOME: folder },
   });
   context.onTestFinished(close);

@@ -15,7 +15,8 @@ const interfaces = Object.keys(networkInterfaces()).join(', ');
 if (interfaces !== 'lo')
   throw new Error(`Google's provider may run only with loopback, but found: ${interfaces}.`);
 
-// A broken connection is the provider's to report.
+// Forwards TCP connections to the mock's socket. Errors are ignored here, because the provider
+// reports them.
 const relay = createServer({ noDelay: true }, (client) =>
   pipeline(client, connect(socketPath), client, () => {}),
 );

@@ -15,12 +15,15 @@ const first = {
   topics: { fifo: 'steps' },
   fifo: { relay_topics: ['audit'], max_delivery_attempts: 50 },
   delay: { mode: 'handler-less' },
-  // Only an existing application can have another service than `default`.
+  // Uses an existing App Engine application, because a new one can have only the service `default`.
   app_engine: { create: false, location: 'europe-west1' },
   firestore: { delete_on_destroy: true },
 };
 
-/** With `third`, every row of the table of side effects in `terraform/README.md`. */
+/**
+ * The inputs of the second apply. Together with `third`, they make every change that the table of
+ * side effects in `terraform/README.md` lists.
+ */
 const second = {
   ...first,
   features: { ...first.features, route_relay: false },

@@ -16,7 +16,7 @@ export interface Project {
   readonly root: string;
   readonly mock: Mock;
   createTopics(...names: readonly string[]): Promise<void>;
-  /** @param one a configuration in a folder of `examples/` */
+  /** Runs Terraform on a configuration in a folder of `examples/`. */
   deploymentOf(one: Case): Deployment;
   /**
    * Writes a user's configuration, which calls the root module as `module.toolkit`. Each call
@@ -29,7 +29,10 @@ export interface Project {
 
 const userFolder = 'examples/user';
 
-/** The provider spends most of an apply in fixed waits, which then overlap. */
+/**
+ * Raises Terraform's parallelism, because the provider spends most of an apply in fixed waits,
+ * which can overlap.
+ */
 const parallel = Object.fromEntries(
   ['plan', 'apply', 'destroy'].map((command) => [`TF_CLI_ARGS_${command}`, '-parallelism=100']),
 );
@@ -38,7 +41,8 @@ export async function openProject(context: TestContext): Promise<Project> {
   const terraform = findTerraform() ?? context.skip('there is no terraform on PATH');
   const { root, remove } = copyOf(treeOfRepository);
   context.onTestFinished(remove);
-  // An archive's path is relative to the configuration, so the provider needs a folder of that depth.
+  // The provider resolves an archive's relative path from its own working folder, so that folder
+  // must be nested as deeply as the configuration.
   const providerFolder = join(root, '../provider', userFolder);
   mkdirSync(providerFolder, { recursive: true });
   const { env, mock } = await startIsolatedProvider(context, providerFolder);
@@ -99,8 +103,9 @@ export async function deployedVariables(mock: Mock, name: string): Promise<Json>
 }
 
 /**
- * The names of the functions with a variable that a plan does not know. The provider can create
- * such a function, but fails to update it. A plan omits the whole map if one value is unknown.
+ * The names of the functions that have an environment variable whose value is unknown at plan time.
+ * The provider can create such a function, but fails to update it. A plan omits the whole map of
+ * variables if one value is unknown.
  */
 export const functionsWithUnknownVariables = (plan: Shown): readonly unknown[] =>
   worldOf(plan)

@@ -168,7 +168,10 @@ function commandFaults(text: string): readonly string[] {
   });
 }
 
-/** A redrive reaches every subscriber of the topic, and a retry only the route that failed. */
+/**
+ * Reports alert texts with the wrong advice for dead letters: `redrive` reaches every subscriber of
+ * the topic, whereas a retry reaches only the route that failed.
+ */
 function deadLetterAdviceFaults(text: string): readonly string[] {
   const [, subscription] = /^(\S+) contains dead letters/.exec(text) ?? [];
   if (subscription === undefined) return [];

@@ -28,7 +28,7 @@ function cachesIn(world: World): readonly Cache[] {
     const connections = listOf(blockOf(values, 'endpoints')?.connections).map((connection) =>
       blockOf(connection, 'psc_auto_connection'),
     );
-    // The other endpoint is read-only.
+    // Selects the primary endpoint, because the other endpoint is read-only.
     const primary = connections.find(
       (connection) => connection?.connection_type === 'CONNECTION_TYPE_PRIMARY',
     );

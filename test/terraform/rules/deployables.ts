@@ -92,7 +92,10 @@ export function deployedIn(world: World): readonly Deployed[] {
   return [...functions, ...services];
 }
 
-/** Whether the deployable is a release service, which tasks call instead of a subscription. */
+/**
+ * Whether this is the service that publishes delayed messages when they are due. Cloud Tasks calls
+ * it, and it has no subscription.
+ */
 export const isRelease = ({ kind }: Deployed): boolean =>
   kind === 'appengine' || kind === 'release';
 
@@ -109,7 +112,10 @@ export const pushedTo = (world: World, { uri }: Deployed) =>
     return uri !== '' && (endpoint === uri || endpoint.startsWith(`${uri}/`));
   });
 
-/** The queues whose tasks hold messages. A function with a sink has a queue that only wakes it. */
+/**
+ * The Cloud Tasks queues whose tasks carry delayed messages. This excludes the queues that only
+ * wake a function for its retries.
+ */
 export function delayQueuesIn(world: World): readonly Applied[] {
   const waking = deployedIn(world)
     .filter(({ kind }) => hasSink(kind))

@@ -4,7 +4,9 @@ import { blockOf, type Rule } from './world.ts';
 const sum = (numbers: readonly number[]): number =>
   numbers.reduce((total, number) => total + number, 0);
 
-/** How many tasks the instances of a release take at a time. */
+/**
+ * How many tasks all instances of the service that publishes delayed messages can serve at once.
+ */
 function capacityOf({ kind, values }: Deployed): number {
   const [service, scaling] = [
     blockOf(values, 'service_config'),

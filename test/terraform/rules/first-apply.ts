@@ -6,7 +6,10 @@ function namesFirestore({ values }: Applied): boolean {
   return Array.isArray(variables) && variables.some(({ name }) => name === 'FIRESTORE_DATABASE');
 }
 
-/** The order that a new project needs. An apply can get it right by chance. */
+/**
+ * Rules for the order in which a new project's resources must be created. They check the declared
+ * dependencies, because an apply can get the order right by chance.
+ */
 export const firstApplyRules: readonly Rule[] = [
   {
     name: 'a Pub/Sub service agent that was created on request may sign the tokens of pushes',
@@ -53,7 +56,8 @@ export const firstApplyRules: readonly Rule[] = [
         .all('google_project_iam_member')
         .filter(({ values }) => values.role === 'roles/datastore.user')
         .filter(({ address, waitedFor = [] }) => {
-          // A service that shares another module's database waits for that whole module.
+          // Checks only the indexes of the grant's own module. A service that shares another
+          // module's database has to wait for that whole module.
           const module = address.slice(0, address.indexOf('google_project_iam_member'));
           return waitedFor.includes(`${module}module.firestore.google_firestore_index.this`);
         })

@@ -60,7 +60,10 @@ const roleOn: Readonly<Record<string, string>> = {
 /** A function's subscription and dead-letter topic are created after the function. */
 const createdAfterFunction = ['DEAD_LETTER_TOPIC', 'SUBSCRIPTION'];
 
-/** A deployable only accepts calls from draining queues, so it needs no role on them. */
+/**
+ * This variable names old queues whose remaining tasks still call the service. The service never
+ * calls those queues, so it needs no role on them.
+ */
 const callers = 'DRAINING_QUEUES';
 
 function neededFor({ environment }: Deployed, told: readonly NamedResource[]): readonly Need[] {
@@ -89,7 +92,8 @@ export function neededAtStart(deployed: Deployed): readonly Need[] {
     ({ variable }) => variable !== callers && !createdAfterFunction.includes(variable),
   );
   const queues = told.filter(({ type }) => type === 'google_cloud_tasks_queue');
-  // The tasks of a function with a sink call its own push endpoint.
+  // The tasks of a function that delivers to a sink call that function's own push endpoint, and not
+  // App Engine.
   const callsAppEngine =
     !hasSink(kind) &&
     queues.length > 0 &&

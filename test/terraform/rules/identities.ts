@@ -53,7 +53,8 @@ export const identityRules: readonly Rule[] = [
       const deployed = deployedIn(world);
       return deployed.flatMap((one) => {
         const { address, serviceAccount } = one;
-        // A draining release does the same work as its successor.
+        // During a switch, the old and the new service for delayed messages may share an account,
+        // because they do the same work.
         const others = deployed.filter(
           (other) =>
             other !== one &&

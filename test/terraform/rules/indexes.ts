@@ -42,7 +42,10 @@ export const endlessIn = ({ fieldOverrides }: Definitions): readonly string[] =>
     )
     .map((collection) => `no field of ${collection} has a TTL`);
 
-/** Collections that only routes, the fifo function and publishers with numbers query. */
+/**
+ * Whether the deployment needs Firestore's composite indexes, which is so if it has a route or the
+ * `fifo` function.
+ */
 const needIndexes = (world: World): boolean => deployedIn(world).some(ordersStreams);
 
 /**

@@ -13,7 +13,7 @@ export type Fields = Readonly<Record<string, unknown>>;
 /** A resource in the project that this deployment did not create. */
 export type Existing = Pick<Applied, 'type' | 'values'>;
 
-/** Everything that was applied. */
+/** All resources that Terraform has applied, with ways to look them up. */
 export type World = {
   all(type?: string): readonly Applied[];
   /** Finds an applied resource by its full or short name. */

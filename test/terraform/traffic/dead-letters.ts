@@ -44,7 +44,10 @@ export async function deadLetters({
   }
 }
 
-/** Discards the stored dead letters, and waits until scheduled calls have acked their copies. */
+/**
+ * Discards the dead letters in the database, and fires the Cloud Scheduler jobs until the
+ * dead-letter subscriptions are empty too.
+ */
 export async function discardDeadLetters({ projectId, outputs, stage }: TrafficEnv): Promise<void> {
   const jobs = stage.cloud.all('google_cloud_scheduler_job').map(({ values }) => text(values.name));
   if (jobs.length === 0) return;

@@ -11,8 +11,8 @@ import { text } from '../provider/values.ts';
 import { openStreams, type TrafficEnv } from './messages.ts';
 
 /**
- * A publisher numbers a message for each topic and fails to publish it, so only the relay of the
- * fifo function can.
+ * Adds one message per topic to the outbox and fails to publish it, so that only the `fifo`
+ * function's outbox relay can publish it.
  */
 async function leaveToRelay(env: TrafficEnv, topics: readonly string[]): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('the publisher dies')) };
@@ -38,7 +38,8 @@ async function leaveToRelay(env: TrafficEnv, topics: readonly string[]): Promise
 }
 
 /**
- * Takes the paths that the demo's messages leave out, so that each grant has a call that needs it.
+ * Exercises the cases of delayed delivery that the demo's messages do not cover, so that every IAM
+ * grant is needed by at least one call.
  */
 export async function delayEdgeCases({ projectId, outputs, stage }: TrafficEnv): Promise<void> {
   if (!outputs.connect_environment) return;

@@ -105,9 +105,10 @@ export async function traffic(
     pushing.every((name) => broker.backlog(name) === 0) && tasks.pending().length === 0;
   let scheduledAtCount = -messagesPerSchedule;
   const isOver = async () => {
-    // Nothing more can arrive once every copy is acked.
+    // Stops waiting once the expected number of messages has arrived and every duplicate is acked.
     if (isDrained() && come() >= total) return true;
-    // If messages are missing and nothing is in flight, only a sweep or the relay can bring them.
+    // Runs the scheduled jobs periodically, and also when messages are missing and none is in
+    // flight, because then only those jobs can deliver them.
     if (isDrained() || come() >= scheduledAtCount + messagesPerSchedule) {
       scheduledAtCount = come();
       await Promise.allSettled(

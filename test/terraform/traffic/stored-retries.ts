@@ -5,8 +5,9 @@ import { text } from '../provider/values.ts';
 import type { TrafficEnv } from './messages.ts';
 
 /**
- * Takes away the sinks of the functions that have a queue for retries. Each must ack its message,
- * and deliver it when its task calls, once the sink is back.
+ * Deletes the destination topics of the functions that have a queue for retries. Each function must
+ * store and ack its message. Once the topic exists again, the function must deliver the message
+ * when the retry's task calls.
  * @throws Error that says what did not happen
  */
 export async function storedRetries({ projectId, outputs, stage }: TrafficEnv): Promise<void> {
@@ -34,7 +35,8 @@ export async function storedRetries({ projectId, outputs, stage }: TrafficEnv): 
           tasks.pending().some((task) => task.name.startsWith(queue)),
       ),
     );
-    // No retry may reach a sink before it has its subscription.
+    // Fails all publishes for now, so that no retry reaches a recreated topic before the topic has
+    // its subscription.
     stage.emulator.faults.replace([{ kind: 'fail-before', rpc: 'Publisher.Publish' }]);
     for (const { name, sink } of retrying) {
       const [topic] = await pubsub.createTopic(sink);

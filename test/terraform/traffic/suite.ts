@@ -13,7 +13,10 @@ import { storedRetries } from './stored-retries.ts';
 
 const messages = searchSize({ usual: 80, search: 329 });
 
-/** Defines the test that applies a case to the emulator and sends messages through its deployables. */
+/**
+ * Defines a test that applies a Terraform configuration to the emulator, and sends messages through
+ * the deployed functions.
+ */
 export function testTraffic(
   one: Case,
   { resourcesAbove }: { readonly resourcesAbove: number },

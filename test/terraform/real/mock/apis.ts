@@ -3,7 +3,7 @@ import type { Json } from './json.ts';
 export interface Api {
   /** The provider reads the API's address from `GOOGLE_{variable}_CUSTOM_ENDPOINT`. */
   readonly variable: string;
-  /** The path of that address, after the API's name. */
+  /** The part of the API's URL that follows its name, such as `v1/`. */
   readonly base: string;
   /** Wraps the result of a write in a finished operation, if the API has operations. */
   readonly operation?: (response: Json) => Json;

@@ -9,7 +9,7 @@ export interface Call {
   /** The custom method after the colon, such as `setIamPolicy`, or an empty string. */
   readonly verb: string;
   readonly query: URLSearchParams;
-  /** Empty for an upload. */
+  /** The parsed JSON body. It is empty for an upload. */
   readonly body: Json;
   readonly bytes: Buffer;
 }
@@ -35,14 +35,14 @@ export function parseCall(method: string, url: URL, bytes: Buffer): Call | undef
   const call: Call = {
     api: isUpload ? 'storage' : api,
     method,
-    // An account's email names its project.
+    // Replaces the wildcard project `-` with the project that the service account's email names.
     path: path.replace(/^projects\/-(?=\/serviceAccounts\/.+@([^.]+))/, 'projects/$1'),
     verb: isUpload ? 'upload' : verb,
     query: url.searchParams,
     body: isUpload || bytes.length === 0 ? {} : JSON.parse(bytes.toString()),
     bytes,
   };
-  // Cloud Storage has a path in place of the two custom methods.
+  // Cloud Storage uses the path `/iam` instead of the methods `getIamPolicy` and `setIamPolicy`.
   if (call.api !== 'storage' || !path.endsWith('/iam')) return call;
   return {
     ...call,

@@ -19,7 +19,10 @@ function uploadedContent(bytes: Buffer): Buffer {
 
 const keyOf = ({ api, path }: Call): string => `${api}/${path}`;
 
-/** The calls that are more than a read or a write of a resource in `stored`. */
+/**
+ * Answers the API calls that do more than read or write a resource in `stored`, such as setting an
+ * IAM policy or enabling an API.
+ */
 export function createCustomMethods(stored: Map<string, Json>): CustomMethods {
   const policies = new Map<string, Json>();
   const enabledApis = new Set<string>();

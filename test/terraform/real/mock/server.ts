@@ -67,11 +67,13 @@ export async function startMock(socketPath: string): Promise<Mock> {
     response.writeHead(reply.status, { 'content-type': 'application/json' });
     response.end(JSON.stringify(reply.body));
   });
-  // The provider asks for the user's email at an address that has no setting. As its proxy, the mock refuses.
+  // The provider requests the user's email from a Google URL that cannot be overridden. The mock is
+  // also the provider's HTTP proxy, and refuses that request.
   server.on('connect', (_, socket) => {
     socket.on('error', () => socket.destroy()).end('HTTP/1.1 403 Forbidden\r\n\r\n');
   });
-  // The provider does not repeat every request that meets a connection which has just been closed.
+  // Never closes idle connections, because the provider does not retry every request that hits a
+  // connection which has just been closed.
   server.keepAliveTimeout = 0;
   await once(server.listen(socketPath), 'listening');
 
