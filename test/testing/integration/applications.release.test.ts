@@ -35,7 +35,10 @@ function suite(options: ConnectOptions = {}) {
     const handled: string[] = [];
     const begin: typeof orders.subscribe = orders[call];
     await begin('billing', ({ key }) => void handled.push(key));
-    /** The body of a test, which leaves keys, a cursor and a delayed message. */
+    /**
+     * Runs a sample test, and expects that nothing of an earlier test interferes. It leaves handled
+     * keys, a stream position and a pending delayed message behind.
+     */
     async function expectCleanRun() {
       await orders.publish('now', { stream: 'order-17' });
       await orders.publish('later', { delayMs: hourMs });

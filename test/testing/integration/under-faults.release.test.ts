@@ -11,7 +11,8 @@ test.each(Object.entries<Scenario<never>>(correctScenarios))(
   'no false alarm for %s',
   { timeout: 1_200_000 },
   async (_, scenario) => {
-    // The faults of a seed depend on the order of calls, so seeds are added until each has occurred.
+    // Which faults a seed injects depends on the order of calls, so the test tries further seeds
+    // until every kind of fault has occurred.
     const unseen = new Set(faultKinds);
     for (let n = 0; n < (unseen.size > 0 ? mostSeeds : fewestSeeds); n++)
       await underFaults(

@@ -11,8 +11,8 @@ const publishThree = async (
 };
 
 /**
- * Correct handlers, which `underFaults` must pass at every seed. With one attempt, a fault that
- * counted as a failure would show.
+ * Correct handlers, for which `underFaults` must pass with every seed. They allow only one attempt,
+ * so an injected fault that wrongly counted as a handler failure would fail the test.
  */
 export const correctScenarios = {
   async 'an effect under its idempotency key'(ptk) {

@@ -8,7 +8,7 @@ export const startMs = Date.UTC(2030, 0, 1);
 export const hourly = { id: 'runs/hourly', cron: '0 * * * *' };
 export const firstDueAt = new Date(startMs + hourMs);
 
-/** `useEmulator` in manual time, until the current test ends. */
+/** Starts `useEmulator` with a manually advanced clock, until the current test ends. */
 export async function started(resetTime = true) {
   const time = manualTime(startMs);
   const warn = vi.fn();

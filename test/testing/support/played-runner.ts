@@ -1,6 +1,9 @@
 import { useEmulator } from '../../../src/testing/use-emulator.ts';
 
-/** The hooks of a runner that a test plays. */
+/**
+ * Calls `useEmulator` with a fake test runner, so that a test can call `beforeAll`, `afterEach` and
+ * `afterAll` itself.
+ */
 export function playedRunner(options?: Parameters<typeof useEmulator>[1]) {
   const hooks: Record<string, () => Promise<void>> = {};
   const taking = (name: string) => (hook: () => Promise<void>) => {

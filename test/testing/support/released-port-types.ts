@@ -1,9 +1,9 @@
 import type { Step, StreamStore } from '../../../src/entry/index.ts';
 
 /**
- * Code that was written against the ports of 0.2.0; the type check is the test. A return type of
- * `void | Promise<void>` would refuse the implementations, and `unknown` the callers. Only `void`
- * accepts both, and asynchronous implementations too.
+ * Code that was written against the store interfaces of version 0.2.0, and must still compile. A
+ * return type of `void | Promise<void>` would reject the implementations, and `unknown` would
+ * reject the callers. Only `void` accepts both, and asynchronous implementations too.
  */
 export const implementations: Pick<StreamStore<unknown[]>, 'appendWithin' | 'setWithin'> &
   Pick<Step<unknown>, 'mark' | 'keep'> = {

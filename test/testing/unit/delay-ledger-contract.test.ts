@@ -5,14 +5,14 @@ import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
 import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
 import { brokenRecordStores } from '../support/broken-record-stores.ts';
 
-/** Breaks a ledger so that `change` alters every entry that is written. */
+/** Breaks a store of delayed messages so that `change` alters every entry that is written. */
 const writing =
   (change: (record: DelayRecord) => Partial<DelayRecord>) =>
   ({ put }: DelayLedger): Partial<DelayLedger> => ({
     put: (key, record, ...rest) => put(key, { ...record, ...change(record) }, ...rest),
   });
 
-/** Breaks a ledger so that it drops the message attributes that `isLost` selects. */
+/** Breaks a store of delayed messages so that it drops the attributes that `isLost` selects. */
 const withoutAttributes = (isLost: (name: string) => boolean) =>
   writing(({ message }) => {
     const kept = Object.entries(message?.attributes ?? {}).filter(([name]) => !isLost(name));
