@@ -1,4 +1,5 @@
-// Loaded before a search of 7 minutes. The deadline then passes when the process receives SIGUSR2.
+// Preloaded into a `test:search` run with a deadline of 7 minutes. It makes that deadline pass when
+// the process receives SIGUSR2, so that the test need not wait.
 const realTimeout = AbortSignal.timeout.bind(AbortSignal);
 const deadline = new AbortController();
 process.once('SIGUSR2', () => deadline.abort());

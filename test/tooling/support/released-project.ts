@@ -21,7 +21,10 @@ const product = {
   });`,
 };
 
-/** A Git repository whose only commit is a release with these files, and with the real command. */
+/**
+ * Creates a Git repository whose only commit is a release with these files. It includes this
+ * project's real script for running a release's tests.
+ */
 export function releasedProject(files: Readonly<Record<string, string>>) {
   const parent = mkdtempSync(join(tmpdir(), 'released-project-'));
   onTestFinished(() => rmSync(parent, { recursive: true, force: true }));

@@ -2,7 +2,10 @@ import { expect, test } from 'vitest';
 import { type LockedPackages, lockOf } from '../../../tools/scripts/build-lock.ts';
 
 const manifest = { name: 'deployable', dependencies: { a: '1' } };
-/** The locked packages of a deployable that depends on `a`. */
+/**
+ * The packages that `lockOf` selects from the repository's lock file for a service that depends on
+ * `a`.
+ */
 function locked(repository: LockedPackages): LockedPackages {
   const { '': _, ...packages } = (lockOf(manifest, repository) as { packages: LockedPackages })
     .packages;
