@@ -11,9 +11,9 @@ const guide = (heading: string) => section('docs/recover-from-a-bad-deployment.m
 
 /** A version of the service that saves each status of a customer. */
 interface Version {
-  /** The statuses that its schema accepts. */
+  /** The statuses that this version's message schema accepts. */
   readonly knows: readonly string[];
-  /** The status for which its handler throws. */
+  /** The status for which this version's handler throws. */
   readonly failsOn?: string;
 }
 
@@ -78,7 +78,8 @@ async function pauseAndFix(bad: Version, changes: readonly Change[]) {
     await terminal.run(guide('End the pause').block('sh'));
     await expect.poll(() => saved).toEqual(expected);
     await ptk.settled();
-    // The block stops at `status` if that command finds a problem.
+    // The guide's shell block runs `status` first, and would stop there if that command found a
+    // problem.
     expect(await terminal.run(guide('Check the result').block('sh'))).toMatch(/^done +order-17 /m);
     expect(saved).toEqual(expected);
   }

@@ -30,12 +30,13 @@ test("with the documented grants, an unprivileged user runs the Postgres guide's
   );
   await run(`export DATABASE_URL=${database.urlOf('toolkit')}`);
   await expect(run('node publisher.mjs')).rejects.toThrow('permission denied for table orders');
-  // `psql -v` does this replacement.
+  // Inserts the password, as `psql -v` does when a user follows the guide.
   const grants = guide('Grant access').block('sql').replace(":'password'", "'PASSWORD'");
   await database.runSql('postgres', grants);
   await run(`export DATABASE_URL=${database.urlOf('shop')}`);
 
-  // The publisher lacks its topic, and the consumer lacks its subscription.
+  // Each program fails at first, because its topic or subscription is missing. Runs the `gcloud`
+  // commands that its error suggests.
   for (const program of ['publisher.mjs', 'consumer.mjs'])
     await run(suggestedCommands((await attempt(`node ${program}`)).output));
 

@@ -13,10 +13,13 @@ test("the deployment guide's functions deploy to an empty project, and the guide
     project.stage.cloud
       .all('google_pubsub_subscription')
       .map(({ values }) => project.emulator.pubsub.backlog(String(values.id)));
-  /** The guide sleeps while the function works. */
+  /**
+   * Replaces the guide's `sleep` command: waits until the deployed function has processed the
+   * messages.
+   */
   async function sleep() {
     await until('both messages are acked', () => backlogs().every((count) => count === 0));
-    // A pull may return only a part of the backlog.
+    // Checks the backlog directly, because the guide's pull may return only a part of it.
     expect(project.emulator.pubsub.backlog('projects/my-project/subscriptions/first-look')).toBe(1);
   }
   const { run } = await openTerminal(service, project, { standIns: { sleep } });
@@ -25,7 +28,7 @@ test("the deployment guide's functions deploy to an empty project, and the guide
   await run(section('docs/deploying.md', 'Prepare the project').block('sh'));
   await expect(run(guide.block('sh'))).rejects.toThrow('NOT_FOUND');
   await project.applyHcl(service.folder, guide.block('hcl'));
-  // In production mode, some pulls return nothing.
+  // Turns off the faults of the emulator's production mode, in which some pulls return nothing.
   project.emulator.faults.replace([]);
   expect(await run(guide.block('sh'))).toBe('hello\n');
 });

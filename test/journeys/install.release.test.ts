@@ -8,7 +8,10 @@ import { openTerminal } from './support/terminal.ts';
 
 const steps = section('docs/install.md', 'Add the package to a project');
 
-/** `npm ci` has preceded this test run, so only a search repeats it and the build. */
+/**
+ * Only `test:search` repeats `npm ci` and the build, because both have already run before this
+ * test.
+ */
 const packInClone = searchSize({
   async usual() {
     const terminal = await openTerminal(builtClone());

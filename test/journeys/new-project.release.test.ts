@@ -43,7 +43,7 @@ test("the guide's steps set up an empty project with the documented roles, and T
     METADATA_SERVER_DETECTION: 'assume-present',
   };
   const { run, attempt, save } = await openTerminal(service, { env, standIns });
-  // Stands for the package `node`, which the quickstart installs.
+  // Links the current Node binary, in place of the npm package `node` that the quickstart installs.
   await run('ln -s "$1" node_modules/.bin/node', process.execPath);
   await save(
     'quickstart.mjs',
@@ -63,7 +63,8 @@ test("the guide's steps set up an empty project with the documented roles, and T
     service.folder,
     section('docs/firestore.md', 'Move on to Terraform').block('hcl'),
   );
-  // Google Cloud would reject a second database or index.
+  // Terraform must create no Firestore resource, because Google Cloud would reject a database or
+  // index that already exists.
   expect(
     project.stage.cloud.all().filter(({ type }) => type.startsWith('google_firestore')),
   ).toEqual([]);

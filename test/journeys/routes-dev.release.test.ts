@@ -25,12 +25,13 @@ test("under dev, the guide's routes deliver once, in order and never early, thro
   }
   let dev = await startDev();
 
-  // The service starts late, and loses nothing.
+  // Publishes before the service has started, to show that no message is lost.
   await terminal.run(guide('Publish').block('sh'));
   const service = await startService();
   await service.expectPrintedOutput();
 
-  // The shorter snippets continue publish.py, whose own messages are now duplicates.
+  // The docs' shorter Python snippets depend on publish.py. Importing it publishes its messages
+  // again, as duplicates.
   const snippets = [
     'from publish import *; data = b"paid"',
     readme.block('py'),

@@ -65,7 +65,10 @@ async function deploy() {
       const request = { method: 'PUT', headers, body: JSON.stringify(body) };
       expect((await fetch(stage.fronts.get(service)?.url + route, request)).status).toBe(204);
     },
-    /** The variables of a service's container, with its account and its database user. */
+    /**
+     * The environment of a service's container, including its service account and its database
+     * login.
+     */
     async environmentOf(service: string) {
       const deployed = stage.cloud
         .all('google_cloud_run_v2_service')
@@ -195,7 +198,10 @@ async function checkDelays({ payments, put, query, stage, environmentOf }: Shop)
   await polled(() => documents('mails')).toMatchObject([{ id: 'old-0' }]);
 }
 
-/** Gives the series that each service has exported to that service's policies, under both names. */
+/**
+ * Evaluates each service's alert policies against the metrics that the service has exported, with
+ * both the Prometheus and the OTLP spelling of their names.
+ */
 async function checkAlerts({ stage, points }: Shop) {
   for (const service of services) {
     const exported = () => points().filter(({ resource }) => resource['service.name'] === service);

@@ -52,7 +52,7 @@ async function follow(steps: readonly Step[], terminal: Terminal, open: () => Pr
     else {
       const actual = await terminal.run(code);
       checkOutput(actual, output);
-      // Neither `doctor` nor Terraform fails because of a warning.
+      // Checks the output for warnings, because neither `doctor` nor Terraform fails on a warning.
       expect(actual).not.toMatch(/^ *warning {2}|│.*Warning: /m);
     }
   }
@@ -85,7 +85,8 @@ test('the tutorial and the deployment guide lead from an empty folder and projec
   for (const program of programs.reverse()) await program.stop('SIGINT');
   await follow(stepsBefore('1. Enable'), local, openLocal);
 
-  // The page invites the reader to write outside the transaction.
+  // The tutorial invites the reader to move the insert out of the transaction, and to see its test
+  // fail.
   const original = await local.run('cat shop.ts');
   await local.save('shop.ts', original.replace('tx.insert(invoices)', 'db.insert(invoices)'));
   const { output } = await local.attempt('node --test --test-name-pattern="one invoice"');

@@ -2,7 +2,10 @@ import { test } from 'vitest';
 import { projectId } from '../terraform/cases.ts';
 import { expectFailure, timeout } from './support/verify-cloud.ts';
 
-/** What an earlier run leaves. */
+/**
+ * The App Engine application and default service that an earlier run of `verify:cloud` leaves in
+ * the project.
+ */
 const existing = [
   { type: 'google_app_engine_application', values: { location_id: 'us-central' } },
   {

@@ -1,7 +1,8 @@
 import { test } from 'vitest';
 import { expectFailure, timeout } from './support/verify-cloud.ts';
 
-// The handler's step passes, because the delay function creates one task for both copies.
+// Only the script's route check fails. Its check of delayed messages still passes, because the
+// delay function creates one task for both duplicates.
 test('a route that ignores ptk-key fails the route step', { timeout }, async () => {
   const edit = {
     file: 'terraform/routes.tf',

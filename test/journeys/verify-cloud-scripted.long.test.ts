@@ -74,7 +74,9 @@ test.each([
 );
 
 describe('beside a run that is applying', () => {
-  /** The first apply has an empty state, and never ends. */
+  /**
+   * Starts the script, and leaves it hanging in its first `terraform apply`, with an empty state.
+   */
   async function applying() {
     let state = '';
     const cloud = await openScriptedCloud({
@@ -95,7 +97,8 @@ describe('beside a run that is applying', () => {
     const same = await cloud.terminal.attempt(command);
     expect([same.code, existsSync(state)], same.output).toEqual([2, true]);
 
-    // The advice for an unfinished cleanup would destroy the deployment of the first run.
+    // A state with resources must not make the second run advise a cleanup, which would destroy the
+    // deployment that the first run is using.
     writeFileSync(state, '{"resources":[{"mode":"managed"}]}');
     const later = await cloud.terminal.attempt(command);
     expect(later.output).toMatch(/^Another run is using the project acme-test/);

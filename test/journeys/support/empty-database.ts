@@ -16,7 +16,8 @@ export async function startCloudSqlServer(ownerPassword: string, settings: Setti
   const urlOf = (user: string, database = 'shop', password = ownerPassword) =>
     `postgres://${user}:${password}@127.0.0.1:${port}/${database}`;
 
-  // The first superuser can neither lose that attribute nor rename itself.
+  // Creates a second superuser to demote `postgres`, because the initial superuser can neither give
+  // up that attribute nor rename itself.
   const secret = randomUUID();
   await query(url, `CREATE USER cloudsqladmin SUPERUSER PASSWORD '${secret}'`);
   await query(
@@ -37,8 +38,9 @@ export async function startCloudSqlServer(ownerPassword: string, settings: Setti
 }
 
 /**
- * Such a server with the empty database `shop`, and the user `app` without grants. Both users have
- * the password that the pages print, `PASSWORD`.
+ * Starts a Postgres server that behaves like Cloud SQL, with the empty database `shop` and a user
+ * `app` without grants. Both `postgres` and `app` have the password that the docs print,
+ * `PASSWORD`.
  */
 export async function emptyDatabase(settings: Settings = {}) {
   const { port, urlOf, createDatabase } = await startCloudSqlServer('PASSWORD', settings);

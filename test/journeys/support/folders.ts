@@ -13,8 +13,8 @@ import { installed } from '../../package/installed.ts';
 import { emptyFolder, type TerminalPart } from './terminal.ts';
 
 /**
- * Stands for a clone after `npm ci`: `npm pack` there packs the build of this test run. In the
- * repository itself, `npm pack` would rebuild `dist/` while other tests use it.
+ * Simulates a clone of the repository after `npm ci`, in which `npm pack` packs the build of this
+ * test run. In the repository itself, `npm pack` would rebuild `dist/` while other tests use it.
  */
 export function builtClone() {
   const parent = emptyFolder();

@@ -14,7 +14,10 @@ import { secretManager } from './gcloud/secrets.ts';
 import { cloudSqlInstances } from './gcloud/sql.ts';
 import type { StandIn } from './stand-ins.ts';
 
-/** What a page needs to host its own service on Cloud Run: an image, a database and a secret. */
+/**
+ * Fakes the services that a guide uses to host an application on Cloud Run: image builds, Cloud SQL
+ * and Secret Manager.
+ */
 export function hostingOn(stage: Stage, projectId: string) {
   const granted: AppliedGrant[] = [];
   const sql = cloudSqlInstances(projectId);

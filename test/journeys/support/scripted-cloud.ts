@@ -8,7 +8,7 @@ import { emptyFolder, openTerminal } from './terminal.ts';
 const repository = join(import.meta.dirname, '../../..');
 
 export type Script = {
-  /** The IAM policy of the project, which has no App Engine application. */
+  /** The IAM policy that the fake `gcloud` reports for the project. */
   readonly policy?: Policy;
   readonly waitSeconds?: number;
   /** Runs in place of each `terraform apply`, counted from 1. An error fails the apply. */
@@ -18,7 +18,10 @@ export type Script = {
 export const commandFor = (projectId: string): string =>
   `PROJECT=${projectId} exec '${process.execPath}' tools/verify-cloud/main.ts --project ${projectId} --yes`;
 
-/** A copy of `verify:cloud`, with scripted answers of `gcloud` and `terraform`. No message arrives. */
+/**
+ * Copies the `verify:cloud` script, and fakes `gcloud` and `terraform` with scripted answers. The
+ * fake project has no App Engine application, and delivers no message.
+ */
 export async function openScriptedCloud({ policy = {}, waitSeconds = 1, apply }: Script) {
   const folder = emptyFolder();
   for (const path of ['package.json', 'tools/verify-cloud'])
@@ -46,7 +49,9 @@ export async function openScriptedCloud({ policy = {}, waitSeconds = 1, apply }:
     terminal,
     applies,
     report: () => readFileSync(join(folder, 'verify-cloud-report.md'), 'utf8'),
-    /** The states and locks in the clone. */
+    /**
+     * The names of the Terraform state and lock files that the script has left in `.verify-cloud`.
+     */
     kept: () => readdirSync(join(folder, '.verify-cloud')),
   };
 }

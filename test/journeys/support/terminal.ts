@@ -8,7 +8,10 @@ import { machineVariables } from '../../package/fresh-project.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
 import { installStandIns, type StandIn, type Variables } from './stand-ins.ts';
 
-/** What a terminal takes from a project, a database or a folder. Later parts take precedence. */
+/**
+ * Settings that a test project, database or folder contributes to a terminal. Later parts override
+ * earlier ones.
+ */
 export type TerminalPart = {
   readonly folder?: string;
   readonly env?: Variables;
@@ -117,6 +120,6 @@ function killGroup(leader: number): void {
   try {
     process.kill(-leader, 'SIGKILL');
   } catch {
-    // Every process of the group has ended.
+    // The signal fails if every process of the group has already ended.
   }
 }

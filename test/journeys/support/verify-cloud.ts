@@ -16,12 +16,18 @@ export const timeout = 900_000;
 export const command = `npm run verify:cloud -- --project ${projectId}`;
 
 type Options = Pick<StageOptions, 'existing' | 'beforeFunction'> & {
-  /** Faults, with paths from the root of the repository. */
+  /**
+   * Deliberate mistakes to insert into the copied files. Paths are relative to the repository's
+   * root.
+   */
   readonly edits?: readonly Edit[];
   readonly waitSeconds?: number;
 };
 
-/** A copy of the repository's script and modules, and a terminal on an empty project. */
+/**
+ * Copies the `verify:cloud` script and the Terraform modules, and opens a terminal on an empty
+ * project.
+ */
 export async function openVerification({
   edits = [],
   waitSeconds = 120,
@@ -33,7 +39,8 @@ export async function openVerification({
   symlinkSync(join(repository, 'dist'), join(folder, 'dist'));
   plant(folder, edits);
 
-  // The sink's image is Node.js, so its declared arguments run as they are.
+  // The deployed test service uses the plain Node.js image, so its declared arguments can run
+  // locally as they are.
   function container() {
     const [service] = project.stage.cloud.all('google_cloud_run_v2_service');
     const [declared] = objectsOf(objectsOf(service?.values.template)[0]?.containers);
@@ -47,7 +54,8 @@ export async function openVerification({
   });
   const { stage } = project;
   const gcloud: StandIn = async (args, env) => {
-    // The first publish comes between the apply and doctor.
+    // Makes the service agent's grants visible at the script's first publish, which comes after the
+    // apply and before `doctor` reads them.
     if (args.includes('--message=first')) await serveAgentGrants(stage);
     return project.standIns.gcloud(args, env);
   };

@@ -35,7 +35,9 @@ export const pairsOf = (text: string): Record<string, string> =>
 export const fullName = (parent: string, kind: string, name: string) =>
   name.startsWith('projects/') ? name : `${parent}/${kind}/${name}`;
 
-/** Resources of one kind, with the errors of Google's APIs. */
+/**
+ * An in-memory collection of one kind of resource, which throws errors like those of Google's APIs.
+ */
 export function namedResources<Resource>(kind: string) {
   const resources = new Map<string, Resource>();
   function get(name: string): Resource {

@@ -13,7 +13,7 @@ const prerequisites = ({ cloud }: Stage, project: string): Commands => ({
       for (const service of names) cloud.addOutside('google_project_service', { project, service });
     },
   },
-  // This command has no effect, because the emulator has no agents.
+  // This command has no effect, because the emulator has no service agents.
   'beta services identity create': {
     flags: ['service='],
     run: (args) => void args.required('service'),

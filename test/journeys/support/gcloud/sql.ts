@@ -14,7 +14,10 @@ const connectionLimits: Readonly<Record<string, number>> = { 'db-f1-micro': 25, 
 
 type Instance = Awaited<ReturnType<typeof startCloudSqlServer>> & { connectionName: string };
 
-/** Each instance is a Postgres server, which a page reaches through the proxy or a mount. */
+/**
+ * Fakes Cloud SQL. Each instance is a real Postgres server, which the docs' commands reach through
+ * the fake Auth Proxy or a mounted socket.
+ */
 export function cloudSqlInstances(projectId: string) {
   const instances = namedResources<Instance>('instance');
 

@@ -45,7 +45,10 @@ export async function openGuide(
     const service = terminal.start(`PORT=${sinkPort} ${command} 2>requests.log`);
     await untilAnswers(`http://127.0.0.1:${sinkPort}`);
     const lines = () => service.output().split('\n').slice(0, -1);
-    /** On a busy machine, the reminder can be due before the order's steps are done. */
+    /**
+     * Separates the reminder's line from the others, because on a busy machine the reminder can be
+     * due before the order's steps are done.
+     */
     const byOrder = (all: readonly string[]) => Map.groupBy(all, (line) => line.includes('remind'));
     const printed = byOrder(guide('Publish').block('text').split('\n'));
     return {

@@ -6,11 +6,11 @@ export type Body = {
   readonly id: string;
   readonly route: 'orders' | 'refunds';
   readonly group: string;
-  /** The place in the group, from 1, or 0 if the group has no order. */
+  /** The message's position in its group, counted from 1, or 0 if the group is unordered. */
   readonly position: number;
   readonly hasKey: boolean;
   readonly firstAnswer: number | 'disconnect';
-  /** Whether calls get no response until the kill. */
+  /** Whether the sink leaves calls for this message unanswered until the test kills the route. */
   readonly hangs: boolean;
 };
 
@@ -24,7 +24,10 @@ const kinds = [
 const failures = [500, 400, 401, 404, 429, 'disconnect'] as const;
 const positions = [1, 2, 3, 4];
 const groupsPerHalf = searchSize({ usual: 40, search: 2_000 }) / positions.length / 2;
-/** A delay proves nothing if the backlog takes longer. */
+/**
+ * The longest delay of a test message. It must exceed the time to work off the backlog, or an early
+ * delivery could not be detected.
+ */
 const longestDelayMs = searchSize({ usual: 8_000, search: 90_000 });
 
 function groupOf(index: number, epoch: number) {
@@ -70,8 +73,9 @@ function groupOf(index: number, epoch: number) {
 }
 
 /**
- * The input of `publisher.py`. Each route gets groups of every kind, with a duplicate, a delay and a
- * failure. Numbered messages are published backwards. At the kill, a call of each kind hangs.
+ * Plans the messages that `publisher.py` sends. Each route gets groups of every kind, with a
+ * duplicate, a delay and a failure. Numbered messages are published in reverse order. When the test
+ * kills the route, one call of each kind is hanging.
  */
 export function planTraffic(epoch: number) {
   const half = (first: number) =>
