@@ -2,7 +2,7 @@ import { randomUUID } from 'node:crypto';
 import pg from 'pg';
 import { inject, onTestFinished } from 'vitest';
 
-/** A database of its own, because the examples use the default schema. */
+/** Creates a new database instead of a new schema, because the examples use the default schema. */
 export async function newDatabase(sql: string) {
   const url = new URL(inject('postgresUrl'));
   const server = new pg.Pool({ connectionString: url.href });

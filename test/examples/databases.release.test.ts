@@ -9,7 +9,10 @@ import { newDatabase } from './database.ts';
 import { type Deployment, eventually, example, orders, publishTwice } from './example.ts';
 import { evaluating, replaced, startProgram, suffixes, withBurst } from './program.ts';
 
-/** Starts the consumer example. Outside the default mode, its resources must exist already. */
+/**
+ * Starts the consumer example. Only the emulator's default mode lets it create its own schema,
+ * topic and subscription, so on other targets this function creates them.
+ */
 async function startConsumer(deployment: Deployment) {
   const database = await newDatabase(
     'create table orders (id text); create table ledger (event text)',
@@ -40,7 +43,8 @@ example(
   'orders commit, and are published before it ends',
   async (deployment) => {
     const { ptk, consumer, column, variables } = await startConsumer(deployment);
-    // Otherwise the consumer's relay could publish them.
+    // Stops the consumer, because its outbox relay could otherwise publish the orders for the
+    // example.
     await consumer.finish('SIGTERM');
     const keys = new Set<unknown>();
     await ptk.subscribe('audit', ({ key }) => void keys.add(key), { topic: 'orders' });

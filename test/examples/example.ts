@@ -34,15 +34,18 @@ export const burst = Array.from({ length: burstSize }, (_, n) => n);
 /** Google's Firestore emulator resolves each lock conflict by a timeout. */
 const timeout = 300_000;
 
-/** Polls a result of a burst. */
+/** `expect.poll` with a timeout that is long enough for a burst of messages. */
 export const eventually = <Value>(read: () => Value) =>
   expect.poll(read, { interval: 200, timeout: 240_000 });
 
 type ExampleOptions = {
   readonly usesAppEngine?: boolean;
-  /** The backlog and the problems that the test leaves on purpose. */
+  /** The kinds of backlog and problem that may remain when the test ends. */
   readonly leaves?: readonly LeftoverKind[];
-  /** For an expensive example that another release test runs without a burst. */
+  /**
+   * Runs the test only in `test:search`. Use it for a slow example that another release test
+   * already runs, though without a burst of messages.
+   */
   readonly isSearchOnly?: boolean;
 };
 
@@ -88,7 +91,8 @@ async function deploy(target: Target, usesAppEngine: boolean) {
   const appEnginePort = String(await freePort());
   const emulator = await startEmulator({
     production: target !== 'default',
-    // In the default mode, this URL would take the tasks that `connect` releases itself.
+    // Set only if needed: in the emulator's default mode, this URL would receive the tasks for
+    // delayed messages that `connect` otherwise handles itself.
     ...(usesAppEngine && { appEngineUrl: `http://127.0.0.1:${appEnginePort}` }),
   });
   // The programs name the project `shop`, but all tests share Google's emulators.
@@ -122,12 +126,15 @@ async function deploy(target: Target, usesAppEngine: boolean) {
     target,
     projectId,
     env,
-    /** On the target `google`, only its Cloud Tasks and its tokens are used. */
+    /**
+     * The embedded emulator. With Google's emulators as the target, it provides only Cloud Tasks
+     * and tokens.
+     */
     emulator,
     appEnginePort,
     /** Add each database other than Firestore, so that its backlog is checked too. */
     databases: [] as Database<unknown>[],
-    /** Shown if the test fails. */
+    /** The toolkit's log lines, which are printed if the test fails. */
     logged,
     log,
     /** A connection with `create: true`. */

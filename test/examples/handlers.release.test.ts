@@ -207,7 +207,8 @@ example(
   },
 );
 
-// The example keeps the first tracer that it gets, so every target uses this provider.
+// The example caches the first tracer that it gets, so all runs of its test must share this
+// exporter and provider.
 const exporter = new InMemorySpanExporter();
 const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
 

@@ -36,9 +36,12 @@ export function startProgram(
     await ended;
   });
   return {
-    /** Its output, without the toolkit's log. */
+    /** The lines that the program has printed, without the toolkit's log. */
     printed,
-    /** Closes its input, sends the signal, expects the exit code 0, and returns its output. */
+    /**
+     * Closes the program's stdin, sends the signal if given, expects exit code 0, and returns the
+     * output.
+     */
     async finish(signal?: NodeJS.Signals) {
       child.stdin?.end();
       if (signal) child.kill(signal);
@@ -55,20 +58,29 @@ export function replaced(text: string, part: string | RegExp, replacement: strin
   return result;
 }
 
-/** Moves a program from its own emulator to the deployment. */
+/**
+ * Edits an example's source so that it uses the test's project instead of starting its own
+ * emulator.
+ */
 export const withCreate = (text: string, { projectId }: Deployment) =>
   replaced(text, "projectId: 'shop', emulator: true", `projectId: '${projectId}', create: true`);
 
-/** In copy `n` of a program's code, the order 17 is `17-n`, and the step `paid` is `paid-n`. */
+/**
+ * The order ids and step names that get a suffix in each copy of an example's code: in copy `n`,
+ * `17` becomes `17-n`, and `paid` becomes `paid-n`.
+ */
 const names = /\b(17|18|placed|paid|packed|sent|reminded)\b/g;
 
-/** With more at a time, a publish can reach the store timeout on a busy machine. */
+/**
+ * How many copies run at once. With more, a publish can reach the database timeout on a busy
+ * machine.
+ */
 const publishers = 10;
 
 /**
- * Makes a program publish a burst with its own code. Before it closes, it runs many copies of each
- * part concurrently, and then waits until its input is closed. That replaces `ptk.settled()`, which
- * Google's emulators do not support.
+ * Edits an example's source so that it publishes a burst of messages. Before the program closes, it
+ * runs many copies of the code that each of `parts` matches, concurrently, and then waits until its
+ * stdin is closed. That wait replaces `ptk.settled()`, which Google's emulators do not support.
  */
 export function withBurst(text: string, ...parts: readonly RegExp[]): string {
   const copies = parts.flatMap((part) => {
@@ -100,5 +112,5 @@ export function expectInterleaved(
     expect(lines.filter((line) => list.includes(line))).toEqual(list);
 }
 
-/** For a program that starts its own emulator. */
+/** An environment without emulator addresses, for a program that starts its own emulator. */
 export const noDeployment = () => ({ env: { METADATA_SERVER_DETECTION: 'none' }, logged: [] });

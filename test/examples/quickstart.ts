@@ -5,5 +5,5 @@ const [, code = '', shown = ''] =
     textOf('README.md'),
   ) ?? [];
 
-/** The README's program, and its output as lists whose lines have an order. */
+/** The README's program, and the lines that it must print, in order. */
 export const quickstart = { code, output: [shown.split('\n')] };
