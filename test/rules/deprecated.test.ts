@@ -7,7 +7,10 @@ const deprecatedExports = nonEmpty(
   entries.flatMap(({ exported }) => exported).filter(({ deprecation }) => deprecation),
 ).map(({ name }) => name);
 
-/** Members whose names are also ordinary words count only as code. */
+/**
+ * Matches a mention of a deprecated API. Names that are also ordinary words, such as `wake`, match
+ * only when written as code.
+ */
 const deprecated = new RegExp(
   [
     `\\b(${deprecatedExports.join('|')})\\b(?=[\`(<,]|\\.\\w| })`,

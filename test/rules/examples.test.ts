@@ -7,7 +7,7 @@ const noMessages = 'it handles no messages';
 const imported = 'other examples import it';
 const routeJourneys = 'test/journeys/ runs it with docs/routes.md';
 
-/** The examples that get no burst there, each with its reason. */
+/** The examples that need no burst test in `test/examples/`, each with the reason. */
 const exempt: Readonly<Record<string, string>> = {
   'back-off.mjs': printed,
   'bundle.sh': noMessages,

@@ -5,8 +5,8 @@ import { isType } from '../../tools/scripts/api-sources.ts';
 import { nonEmpty } from './source.ts';
 
 /**
- * The runtime passes these types between its own layers, so they attract members that users never
- * need.
+ * Matches the exported types that the toolkit also uses internally, and that therefore tend to gain
+ * members which users never need.
  */
 const isSharedWithRuntime = /(Parts|Context)$|^Sequencer$/;
 

@@ -1,7 +1,10 @@
 import { expect, test } from 'vitest';
 import { nonEmpty, ourFiles, textOf } from './source.ts';
 
-/** The ends of the expressions that are a document or a count. The client resumes neither by a cursor. */
+/**
+ * Matches an expression that is a single document or a count instead of a query. The client never
+ * resumes those reads from a cursor, so they need not use `runQuery`.
+ */
 const notQuery = /(\.doc\([^()]*\)|\.count\(\)|\bcounterOf\(stream\)|\bdocument|\bref)$/;
 
 const directQueriesIn = (text: string): string[] =>

@@ -1,7 +1,10 @@
 import { describe, expect, test } from 'vitest';
 import { importsOf, ourFiles } from './source.ts';
 
-/** The files directly in a parent assemble its folders, so those files come last. */
+/**
+ * For each parent folder, its subfolders in order: each may import only those before it. Files
+ * directly in the parent assemble the subfolders, so they count as last.
+ */
 const importOrders = {
   'src/shared': [
     'core',

@@ -63,7 +63,7 @@ describe('time, randomness and environment', () => {
     expect(
       offences('src/shared', [
         'src/shared/core/time.ts',
-        // For process.emitWarning, where a call has no log.
+        // This file uses `process.emitWarning` for calls that have no logger.
         'src/shared/core/warn-once.ts',
         'src/shared/backends/packages.ts',
         'src/shared/backends/google/rest.ts',
@@ -90,7 +90,8 @@ describe('time, randomness and environment', () => {
     expect(
       offences(
         'src/emulator',
-        // A listener's heartbeat keeps a real connection open.
+        // `firestore/listen` may use real time, because a listener's heartbeat keeps a real
+        // connection open.
         ['core/time', 'core/journal', 'firestore/listen', ...withIds].map(
           (file) => `src/emulator/${file}.ts`,
         ),

@@ -30,8 +30,8 @@ const definers =
   /^(Object\.(assign|definePropert(y|ies)|setPrototypeOf)|Reflect\.(set|defineProperty|setPrototypeOf))$/;
 
 /**
- * The dotted name of an expression, without type assertions; `node:` stands for a module that is
- * loaded in place.
+ * The dotted name of an expression, without type assertions. A call of `process.getBuiltinModule`
+ * gets the name `node:`.
  */
 function pathOf(expression: unknown): string {
   const node = expression as SyntaxNode | null | undefined;
@@ -107,7 +107,8 @@ describe('product code', () => {
 
   test('replaces no member of Node’s built-ins', () => {
     expect(findings(product, builtInPatches)).toEqual([
-      // It adds the package's own symbols to the global object, and replaces nothing.
+      // Allowed, because this line adds the package's own symbols to the global object, and
+      // replaces nothing.
       'src/runtime/local/across-copies.ts: holder[ownSymbol] ??= create()',
     ]);
   });

@@ -46,7 +46,10 @@ describe('docs/reference/options.md', () => {
   const sections = textOf('docs/reference/options.md').split(/^## /m);
   const sectionOf = (call: string) => sections.find((text) => text.startsWith(`${call}\n`)) ?? '';
 
-  /** An unknown name in `release` is only a warning. */
+  /**
+   * Checks options of `connect`, and throws on warnings too, because an unknown name inside the
+   * `release` option causes only a warning.
+   */
   function checkConnectStrictly(options: object): void {
     const warnings: string[] = [];
     const warn = (_: object, text: string) => void warnings.push(text);

@@ -7,8 +7,8 @@ const product = ['src', 'functions', 'appengine']
 const under = (...folders: string[]) =>
   nonEmpty(product.filter((path) => folders.some((folder) => path.startsWith(folder))));
 /**
- * Everything above the library: the runtime and its entry points. `src/testing/` has stores in
- * memory, for users' tests.
+ * The code that is built on the low-level library: `src/runtime/` and the programs that use it.
+ * `src/testing/` is excluded, because it provides in-memory stores for users' tests.
  */
 const programs = under(
   'src/runtime/',

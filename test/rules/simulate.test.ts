@@ -38,13 +38,14 @@ test('each planted bug of the simulator has a recorded seed', () => {
   expect(Object.keys(recorded).toSorted()).toEqual(namesOf(protections));
 });
 
-/** The functions that the runtime assembles the product from. */
+/** Matches the names of the low-level factories from which `src/runtime/` assembles the toolkit. */
 const layerFactory =
   /^(create(Dedup\w*|Inbox\w*|Fifo\w*|Sequencer|Outbox|Relay|Release|Delay\w*|Push|Consumer|Publishing|SendNext)|start(Relay|Pull)|redrive|deadLetterTopic|twoTierRecordStore|firestore(?!Store$)[A-Z]\w*)$/;
 
 /**
- * The layer factories that a text imports by name, or calls as members of an imported library. A
- * runtime has a `redrive` of its own.
+ * The low-level factories that a source text imports by name, or calls as members of an imported
+ * library. A member named `redrive` does not count, because the assembled toolkit has a method of
+ * that name too.
  */
 const factoriesIn = (text: string): readonly string[] =>
   nodesOf(text).flatMap((node) => {
