@@ -10,7 +10,7 @@ export function searchWeight(url: string, term: string, headings: Headings = {})
   const { title = '', titles = [] } = headings;
   const [guide, reference, internal] = [1, 0.3, 0.05];
 
-  // A search for a name such as `createDedup` should find the definition of that name.
+  // A search for a name such as `createOnce` should find the definition of that name.
   const isDefinition = /[a-z][A-Z]/.test(title) && title.toLowerCase() === term;
   const weights: readonly [RegExp, number][] = [
     [/^\/docs\/reference\/low-level-api/, isDefinition ? reference : internal],

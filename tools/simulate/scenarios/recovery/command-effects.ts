@@ -84,7 +84,7 @@ const isOverruled = (
     ({ targets, endedAtMs, end }) => targets.has(id) && (endedAtMs >= beganAtMs || end !== 'done'),
   );
 
-/** "A message whose key has been handled in the meantime is dropped as a duplicate" (docs/retries-and-dead-letters.md). */
+/** "A message that has been handled in the meantime … does not run again" (docs/retries-and-dead-letters.md). */
 const isKeyHandled = (outcome: Outcome, id: string, byMs: number): boolean =>
   outcome.effects.some(
     (commit) => commit.atMs <= byMs && sharingKey(outcome, id).includes(commit.id),
@@ -112,7 +112,7 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     !isCalm(outcome.plan)
   )
     return false;
-  // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/retries-and-dead-letters.md).
+  // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/reference/failures.md).
   if (death?.reason === 'deliveries') return false;
   return `${id} got no attempt${death ? ` before it became a dead letter again (${death.reason})` : ''}`;
 };
@@ -129,7 +129,7 @@ const becomesLetter: MessageCheck = (outcome, command, id) =>
   !mayBeRemoved(outcome, id) &&
   `${id} did not become a dead letter`;
 
-/** An import leaves out handled and erased messages (docs/retries-and-dead-letters.md). */
+/** An import leaves out handled and erased messages (docs/reference/failures.md). */
 const isStored: MessageCheck = (outcome, { endedAtMs }, id) =>
   !about(outcome.letters, id).some(({ atMs }) => atMs <= endedAtMs) &&
   !isKeyHandled(outcome, id, endedAtMs) &&

@@ -44,7 +44,7 @@ function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
 
 /**
  * The dead letter of a handled message can stay listed if it was imported, or if a worker was killed
- * or could not reach the database (docs/retries-and-dead-letters.md).
+ * or could not reach the database (docs/reference/failures.md).
  */
 function mayStayListed(
   outcome: Outcome,
