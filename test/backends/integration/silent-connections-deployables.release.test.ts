@@ -15,7 +15,7 @@ const ways = await behindNetworks(['redis', 'cluster', 'firestore', 'pubsub']);
 
 /** Takes 16 s: the timeouts of these clients run on real timers that a test cannot set. */
 test('the clients of deployables replace a silent connection', async () => {
-  // These clients talk to an emulator, which they would ping only after minutes.
+  // These clients talk to an emulator, and by default would ping an emulator only after minutes.
   const settings = { ...forEmulator };
   Object.assign(forEmulator, { 'grpc.keepalive_time_ms': 1_000 });
   onTestFinished(() => void Object.assign(forEmulator, settings));

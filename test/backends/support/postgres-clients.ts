@@ -8,8 +8,8 @@ import { newProjectId } from '../../support/data/unique-names.ts';
 import { stretchSystemTimeouts } from '../../support/time/patient-system.ts';
 
 /**
- * One emulator for the tests of a file that choose their own client of Postgres. A connection has a
- * new project, and is closed after its test.
+ * Starts one emulator for a file whose tests each bring their own Postgres client. Each toolkit
+ * instance gets a new project, and is closed after its test.
  */
 export function clientConnections() {
   let emulator: Emulator;
@@ -51,7 +51,10 @@ export async function handledOrders<Transaction>(ptk: Toolkit<Transaction>) {
   return { messages, keys: async () => (await messages()).map(({ key }) => key) };
 }
 
-/** A message as `handledOrders` lists it, with the name in its key, its stream and its data. */
+/**
+ * The entry that `handledOrders` is expected to return for a message. `name` is its key, its stream
+ * and the end of its binary data.
+ */
 export const binaryMessageNamed = (name: string) => ({
   key: name,
   stream: name,

@@ -5,7 +5,7 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import type { Queryable } from '../../../src/entry/postgres.ts';
 import { handledOrders } from './postgres-clients.ts';
 
-/** A transaction or a savepoint, as a library presents it. */
+/** A transaction, or a savepoint inside one, as an SQL library exposes it. */
 export type Level = {
   readonly transaction: Queryable;
   run(text: string): PromiseLike<unknown>;

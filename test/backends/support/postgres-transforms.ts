@@ -15,7 +15,10 @@ export function parse(value: unknown): unknown {
   }
 }
 
-/** The second transaction reads the counter, the entries and the delayed messages of the first. */
+/**
+ * Publishes in two transactions, and checks that the messages arrive. The second transaction has to
+ * read what the first stored: the stream's counter, outbox entries and delayed messages.
+ */
 export async function expectDelivery<Transaction>(
   ptk: Toolkit<Transaction>,
   inTransaction: InTransaction,

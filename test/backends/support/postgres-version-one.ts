@@ -1,6 +1,9 @@
 import { migrationScript } from '../../../src/shared/backends/postgres/migrations/migration-sql.ts';
 
-/** Creates version 1, with rows that version 2 must fill. */
+/**
+ * SQL that creates version 1 of the schema, with rows that the migration to version 2 must
+ * backfill.
+ */
 export const versionOneScript = (schema: string, count: number): string =>
   `${migrationScript(schema, 1)}
   insert into ${schema}.delays (id, version, created_at, written_at, state, record)

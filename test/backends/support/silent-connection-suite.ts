@@ -70,8 +70,8 @@ async function ofRedis(
 }
 
 /**
- * The clients have short timeouts, so on a busy machine they may also replace a connection that is
- * alive.
+ * Repeats a request until it succeeds. The clients have short timeouts, so on a busy machine they
+ * may also drop a healthy connection.
  */
 const untilAnswered = (ask: () => Promise<unknown>) =>
   expect
@@ -173,8 +173,9 @@ export function silentConnectionSuite(names: readonly (keyof typeof clients)[]):
       const { store, close } = await open();
       await untilAnswered(() => store.get('c~k'));
       ways[service].silence();
-      // Rejections that never yield to the event loop would also block the test's timeout. At 50 ms
-      // each, this number of rejections counts as a hang.
+      // Limits the number of rejected requests. A loop of rejections that never yields to the event
+      // loop would also block the test's timeout. At 50 ms each, this many rejections count as a
+      // hang.
       const mostRefusals = hangMs / 50;
       let refusals = 0;
       const refused = () =>

@@ -25,7 +25,9 @@ import { batchTransactionsContract } from '../../support/databases/contracts/bat
 import { deadLetterStoreContract } from '../../support/databases/contracts/dead-letter-store.ts';
 import { delayTransactionsContract } from '../../support/databases/contracts/delay-transactions.ts';
 
-/** An empty store, and a function that makes an application write in the store's transactions. */
+/**
+ * An empty store, and a function that writes application data in one of the store's transactions.
+ */
 export type StoreUnderTest<Transaction> = {
   readonly store: Store<Transaction>;
   readonly write: (transaction: Transaction, id: string) => unknown;
@@ -34,8 +36,8 @@ export type StoreUnderTest<Transaction> = {
 };
 
 /**
- * Registers the contract of every port of a `Store`, and `storeMembersContract`. Compact streams
- * are optional, and have their own contract.
+ * Registers the contract tests for every part of a `Store`, and `storeMembersContract`. Compact
+ * stream numbering is optional for a store, and has its own contract tests.
  */
 export function storeContract<Transaction>(
   hooks: ContractHooks,
@@ -101,7 +103,10 @@ export function storeContract<Transaction>(
   storeMembersContract(hooks, open);
 }
 
-/** What a `Store` promises beyond its ports. */
+/**
+ * Contract tests for the methods of the `Store` itself, such as `transaction`, as opposed to those
+ * of its sub-stores.
+ */
 export function storeMembersContract<Transaction>(
   { test }: ContractHooks,
   open: OpenStore<StoreUnderTest<Transaction>>,
@@ -192,7 +197,7 @@ export function storeMembersContract<Transaction>(
   });
 }
 
-/** What a `Store` throws while its database refuses every request. */
+/** Contract tests for the errors that a `Store` throws while its database refuses every request. */
 export function storeOutageContract<Transaction>(
   hooks: ContractHooks,
   openDown: OpenStore<StoreUnderTest<Transaction>>,

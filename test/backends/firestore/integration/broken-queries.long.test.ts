@@ -1,6 +1,6 @@
 /**
- * Every call of the Firestore store while its response streams break. An error that would end the
- * process fails the run as an unhandled error.
+ * Calls every method of the Firestore store while the gRPC response streams break. An error that
+ * would crash the process shows up as an unhandled error, which fails the test run.
  */
 
 import { createRequire } from 'node:module';
@@ -85,7 +85,10 @@ const methodsOf = (port: object, prefix = ''): string[] =>
     return typeof member === 'object' ? methodsOf(member, `${prefix}${name}.`) : [];
   });
 
-/** The versions and read times of two databases differ by microseconds. */
+/**
+ * Serializes a result without its versions and write times, which differ by microseconds between
+ * two databases.
+ */
 const comparable = (result: unknown) =>
   JSON.stringify(result, (name, value) =>
     /^(version|preciseWrittenAtMs)$/.test(name) ? 0 : value,
@@ -101,7 +104,7 @@ const settle = async (calls: Calls): Promise<Record<string, unknown>> =>
     ),
   );
 
-/** The errors that do not report the fault. */
+/** The errors among the results, except those that report the injected stream failure. */
 const otherErrorsIn = (results: Record<string, unknown>) =>
   Object.entries(results).filter(
     ([, result]) => result instanceof Error && !/fault: .* was closed/.test(result.message),
@@ -174,7 +177,8 @@ describe.each(clients)('with %s', (client) => {
   });
 });
 
-// This test waits for the client's back-offs, so it runs with one client.
+// This test is slow because it waits for the client's back-offs, so it runs with only one of the
+// Firestore clients.
 test('every read and write succeeds or reports the fault if no stream responds', async () => {
   const { store, breakAt } = await open();
   breakAt(() => true);

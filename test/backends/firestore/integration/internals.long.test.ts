@@ -1,6 +1,6 @@
 /**
- * Each workaround of `internals.ts` on the installed client. If an assertion about the unpatched
- * client fails, remove that workaround.
+ * Tests each workaround in `internals.ts` against the installed Firestore client. If an assertion
+ * about the unpatched client fails, remove that workaround.
  */
 
 import { execFile } from 'node:child_process';

@@ -10,7 +10,10 @@ import { firestoreDatabases } from '../../../support/databases/firestore-databas
 const databases = await firestoreDatabases();
 const [minuteMs, hourMs] = [60_000, 3_600_000];
 
-/** `add` writes as another process does. */
+/**
+ * Opens the store under test. `add` writes a record as another process would, and `due` lists the
+ * records that are due by the given time.
+ */
 type Open = (
   db: Firestore,
   clock: { nowMs(): number },
@@ -36,7 +39,7 @@ const parked: Open = (db, clock) => {
         parkedFor({ consumer: 'c', stream, epoch: 1, seq: 2 }, testMessage(), 'early', dueAtMs, 0),
       ),
     async due(untilMs) {
-      // A pass for another consumer tells nothing about this one.
+      // A scan for another consumer must not affect the scan for the consumer `c`.
       await collected(store.due('other', untilMs));
       return (await collected(store.due('c', untilMs))).map(({ stream }) => stream);
     },

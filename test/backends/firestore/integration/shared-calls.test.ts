@@ -187,7 +187,8 @@ test('a document that a transaction has locked holds up no other write for longe
   await expect.poll(rpcs).toContain('BatchWrite');
   await expect.poll(() => store.get('other')).toBeDefined();
   await time.advance(2_000);
-  // Its first copy was applied, which `settledPut` tells from the record.
+  // The write was sent twice and its first copy was applied, so the second copy conflicts with the
+  // caller's own record. `settledPut` recognizes that case from the returned record.
   expect(await other).toMatchObject({ conflict: { record: { runId: 'other' } } });
   done.open();
   await Promise.all([holder, slow]);

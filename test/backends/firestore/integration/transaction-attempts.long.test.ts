@@ -1,6 +1,6 @@
 /**
- * Publishing in a Firestore transaction uses private members of the client, so it runs on the
- * oldest and the newest supported one.
+ * Publishing in a Firestore transaction uses private members of the Firestore client, so these
+ * tests run on both the oldest and the newest supported client.
  */
 
 import { createRequire } from 'node:module';

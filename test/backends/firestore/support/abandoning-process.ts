@@ -1,12 +1,13 @@
-// Closes a connection while its handlers hang, and then has nothing left to do. With an
-// argument, the handlers return or throw after that.
+// A program that closes the toolkit while its handlers hang, and should then exit. If the program
+// gets an argument, the handlers return or throw after the close.
 import { connect } from '../../../../src/entry/index.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 
 const ptk = await connect({ projectId: 'shop', emulator: true, log: silentLog });
 const result = Promise.withResolvers<void>();
 const pull = { closeTimeoutMs: 1 };
-// A failed write is retried for one lease, which is longer than the test waits.
+// The toolkit retries a failed write for the length of one lease. This lease is longer than the
+// test waits for the process to exit.
 const dedup = { leaseMs: 600_000 };
 const modes = [{}, { timeoutMs: 600_000 }, { transaction: true }];
 for (const [index, options] of modes.entries())

@@ -7,8 +7,8 @@ import type { FaultSite, Faults } from '../../../../src/emulator/core/faults.ts'
 export type BreakPoint = { readonly call: number; readonly sent: number };
 
 /**
- * Ends Firestore's response streams with UNAVAILABLE at chosen points. A fault rule can break a
- * stream after its first response only by chance.
+ * Ends Firestore's response streams with UNAVAILABLE at chosen points. The emulator's own fault
+ * injection can break a stream after its first response only by chance.
  *
  * @param rpc such as `Firestore.RunQuery`; every streamed call if absent
  * @returns a function that stops the faults and returns how many streams were broken
@@ -19,7 +19,8 @@ export function breakStreams(
   breaksAt: (point: BreakPoint) => boolean,
 ): () => number {
   const { roll } = faults;
-  // The emulator passes the same site object before each response of a call.
+  // The emulator passes the same `FaultSite` object before each response of a call, so that object
+  // identifies the call.
   const points = new Map<FaultSite, BreakPoint>();
   let isStopped = false;
   let broken = 0;

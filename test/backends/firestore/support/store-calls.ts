@@ -1,4 +1,7 @@
-/** A call of every method of the Firestore store, and documents that give each query results. */
+/**
+ * Fixtures: one call for every method of the Firestore store, and documents that make each query
+ * return results.
+ */
 
 import type { Transaction } from '@google-cloud/firestore';
 import { groupOrderOf } from '../../../../src/shared/backends/firestore/dead-letters.ts';
@@ -59,11 +62,12 @@ export function* documents(): Generator<Planted> {
     for (const [path, fields] of Object.entries(more))
       yield [`ptk-${path}`, { ...revised, ...fields }];
   }
-  // The check of an index compares with empty strings.
+  // The query that checks whether an index exists filters on empty strings, so this document gives
+  // that query a result.
   yield ['ptk-parked/empty', { consumer: '', stream: '', dueAt: new Date(nowMs) }];
 }
 
-/** Calls by the path of the method, such as `retries.due`. */
+/** Functions that each call one store method, keyed by the method's path, such as `retries.due`. */
 export type Calls = Record<string, () => unknown>;
 
 type Arguments<Port> = {

@@ -7,7 +7,7 @@ import { virtualService } from '../../../support/setups/memory-runtimes.ts';
 const hourMs = 3_600_000;
 const ownerOf = (index: number) => ({ consumer: 'c', subscription: `s${index}` });
 
-/** Watches the owners 0 to 39. */
+/** Starts 40 watches on the retry store, each for the retries of a different owner id. */
 async function watching() {
   const { start, settled, advance } = virtualService();
   const worker = start({ relay: false });

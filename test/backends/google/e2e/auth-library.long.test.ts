@@ -11,7 +11,10 @@ const library = 'google-auth-library';
 const pathOf = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const here = createRequire(import.meta.url);
 
-/** The oldest clients bring the older major versions. */
+/**
+ * The installed copies of `google-auth-library`. The oldest supported Firestore and Cloud Tasks
+ * clients depend on its older major versions.
+ */
 const copies = [
   createRequire(here.resolve('firestore-oldest')),
   createRequire(here.resolve('tasks-oldest')),
@@ -24,7 +27,8 @@ const copies = [
 test('every major version that package.json accepts is tested', () => {
   const { dependencies } = JSON.parse(readFileSync(pathOf('../../../../package.json'), 'utf8'));
   const ranges: string[] = dependencies[library].split(' || ');
-  // Any range other than a caret range stays whole, and matches no version.
+  // Reduces each `^x.y.z` range to its major version. Any other kind of range stays unchanged, and
+  // so fails the comparison.
   expect(ranges.map((range) => range.replace(/^\^(\d+)\.\d+\.\d+$/, '$1'))).toEqual(
     copies.map(({ version }) => version.split('.')[0]),
   );

@@ -1,6 +1,6 @@
 /**
- * Each workaround of `pubsub-internals.ts` on the installed client. If an assertion about the
- * client fails, remove that workaround.
+ * Tests each workaround in `pubsub-internals.ts` against the installed Pub/Sub client. If an
+ * assertion about the client's own behaviour fails, remove that workaround.
  */
 
 import { inspect } from 'node:util';
@@ -78,7 +78,8 @@ test.each([
   async (_, close, enableExactlyOnceDelivery, expected) => {
     const [topic] = await pubsub.createTopic('transit');
     await topic.createSubscription('transit', { enableExactlyOnceDelivery });
-    // At its limit the client stops reading, but Pub/Sub sends the next message.
+    // With these options the client stops reading after one message, but Pub/Sub still sends the
+    // next message.
     const subscription = pubsub.subscription('transit', {
       flowControl: { maxMessages: 1 },
       useLegacyFlowControl: true,
@@ -119,7 +120,7 @@ test('modAckWithResponse: the client extends deadlines through it, and no event 
   const refused = new Promise((resolve) => onExtensionRefused(message, resolve));
   subscription.on('debug', () => {});
   const emit = vi.spyOn(subscription, 'emit');
-  // Nacked past the client, which therefore does not know that its ack id is stale.
+  // Nacks with a raw request, so the subscriber does not know that its ack id is stale.
   const reqOpts = {
     subscription: subscription.name,
     ackIds: [message.ackId],
@@ -132,7 +133,7 @@ test('modAckWithResponse: the client extends deadlines through it, and no event 
     ),
   );
 
-  // What the client's timer calls, up to 54 s later.
+  // Extends the ack deadlines now. The client's own timer would do so up to 54 s later.
   const leases = Reflect.get(subscription, '_subscriber')._inventory;
   leases._extendDeadlines();
   expect(await refused).toMatchObject({ errorCode: 'INVALID' });

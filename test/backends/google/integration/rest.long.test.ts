@@ -122,7 +122,8 @@ describe('records by REST', () => {
       time.advance(10),
     ]);
     token.resolve();
-    // This write waits for the same token, so it is sent after the late one would have been.
+    // This write waits for the same access token as the timed-out write. Had that write still been
+    // sent, it would have gone out before this one.
     expect(await store.put('marker', note('run'), 'absent', 1_000)).toHaveProperty('version');
     expect(await ours.get('late')).toBeUndefined();
   });

@@ -115,7 +115,8 @@ describe.each<[string, Begin, string[]]>([
             ? 'failed'
             : error,
       );
-      // Queued behind the first, so it begins before anything else can repair the rollback.
+      // This transaction is queued directly behind the first, so nothing else can clean up after
+      // the first transaction's rollback before it begins.
       const second = begin(ptk, async (transaction) => {
         expect(
           await ptk.publish('orders', { key: 'next', stream: 's', text: 'x' }, { transaction }),
@@ -284,12 +285,13 @@ test('underFaults: each seed has an empty store, and a stream has its effects on
 
 test('a rollback takes the messages of its savepoint, and no earlier ones', async () => {
   const ptk = await connected(await newDatabase());
-  // PGlite blocks the thread, which would make the relay take the topic for unresponsive.
+  // PGlite blocks the thread. With the usual timeouts, the outbox relay would conclude that the
+  // topic does not respond.
   stretchSystemTimeouts();
   await expectOnlyKept(ptk, (publish) =>
     ptk.transaction(async (tx) => {
       const tagged = withSavepoints(tx, (text) => tx.sql(Object.assign([text], { raw: [text] })));
-      // The first publish of a connection also runs statements outside the transaction.
+      // The toolkit's first publish after `connect` also runs statements outside the transaction.
       for (const more of Object.values(kinds))
         await expect(
           tagged.nested(() =>
@@ -331,8 +333,9 @@ test('PGlite with a parser for text serves as the database', async () => {
 });
 
 /**
- * These ports send the same SQL as on a Postgres server, where their contracts also run. The other
- * ports cover the statements, transactions and notifications of the PGlite driver.
+ * The parts of the store whose contract tests run on PGlite only in `npm run test:search`. They
+ * send the same SQL as on a Postgres server, where they are tested too. The remaining parts cover
+ * the statements, transactions and notifications of the PGlite driver.
  */
 const omittedPorts = searchSize<string[]>({
   usual: ['cursors', 'consumers', 'relayLeases', 'delays', 'deadLetters', 'payloads', 'lateness'],

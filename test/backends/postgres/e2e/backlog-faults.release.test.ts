@@ -1,7 +1,9 @@
 /** @module-tag git-history */
 /**
- * Faults in busy workers, which defer their claims. Real: Postgres and the worker processes, also
- * those of release 0.4.0. Emulated: Pub/Sub.
+ * Injects faults into workers under high load. Such workers "defer their claims": they record a
+ * message's key inside the handler's transaction, instead of in a separate write before it.
+ *
+ * Real: Postgres and the worker processes, also those of release 0.4.0. Emulated: Pub/Sub.
  */
 
 import { describe, expect, test } from 'vitest';
@@ -12,7 +14,10 @@ import { noFaults } from '../support/postgres-ledger.ts';
 
 const patiently = { timeout: hangMs, interval: 200 };
 
-/** Feeds the backlogs until the worker has made a new report of this kind in each mode. */
+/**
+ * Keeps publishing until the worker has sent a new report of the kind `said` for each subscription
+ * (one for each of `modes`).
+ */
 function feedUntilSaid(service: Service, { reports }: Worker, said: 'holding' | 'failing') {
   const before = reports.length;
   const hasSaid = (mode: Mode) =>
@@ -22,7 +27,10 @@ function feedUntilSaid(service: Service, { reports }: Worker, said: 'holding' | 
   );
 }
 
-/** Resolves once the worker has, in each mode, an open transaction with a deferred claim. */
+/**
+ * Makes the worker keep one handler's transaction open for each subscription, and waits until it
+ * does. Each of these transactions holds the uncommitted dedup record of its message.
+ */
 function holdDeferredRuns(service: Service, worker: Worker) {
   worker.tell('hold');
   return feedUntilSaid(service, worker, 'holding');
@@ -30,7 +38,7 @@ function holdDeferredRuns(service: Service, worker: Worker) {
 
 async function expectDrained(service: Service, lost: readonly string[] = []) {
   const left = async () => service.backlog() + (await service.faults()).lost.length;
-  // After a timeout, the assertions tell what is missing.
+  // A timeout is ignored here, because the assertions below show what is missing.
   await until('all is booked', async () => (await left()) <= lost.length, hangMs, 200).catch(
     () => {},
   );
@@ -74,7 +82,8 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
         : [],
     );
     const offerCopy = async () => {
-      // Any one copy may go to the frozen worker.
+      // Publishes a duplicate on every poll, because Pub/Sub may deliver any single duplicate to
+      // the frozen worker.
       await service.publish('single', held.slice(-1));
       return (await rows(oldWaits, old.name, worker.name)).length > 0;
     };
@@ -105,7 +114,11 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
   test('isolates a message that always kills it, and gives up no other', async () => {
     const service = await startService();
 
-    /** Restarts a worker until its poison is a dead letter. @returns the key of that message */
+    /**
+     * Lets one message crash the worker, and restarts the worker until that message is
+     * dead-lettered.
+     * @returns the key of that message
+     */
     async function crashUntilGivenUp(mode: Mode, attempts: number) {
       const plan = { modes: [mode], attempts };
       let worker = await service.start('current', plan);
@@ -132,7 +145,8 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       return poison;
     }
 
-    // With these limits, only the last crash has to wait for a full lease.
+    // With these numbers of attempts, the test has to wait for a full lease only after the last
+    // crash.
     const keys = await Promise.all([crashUntilGivenUp('batch', 2), crashUntilGivenUp('single', 4)]);
     await expectDrained(
       service,
@@ -158,7 +172,8 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
     const changed: Order[] = [];
     for (const mode of modes) {
       const copies = service.orders[mode].filter((_, n) => n % 5 === 0);
-      // Without a position, the record decides and not the stream's cursor.
+      // These messages reuse a key with different content. They have no sequence number, so their
+      // dedup record decides what happens, and not the consumer's position in the stream.
       const others = copies.slice(-5).map(({ key }) => ({ key, text: 'another order' }));
       changed.push(...others);
       await service.publish(mode, [...copies, ...others]);

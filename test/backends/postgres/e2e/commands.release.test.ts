@@ -1,6 +1,6 @@
 /**
- * What the commands do on Postgres alone, and how they choose between the databases. Real:
- * Postgres. Emulated: Google's services.
+ * Tests the CLI behaviour that is specific to Postgres, and how commands choose between Postgres
+ * and Firestore. Real: Postgres. Emulated: Google's services.
  */
 
 import { once } from 'node:events';
@@ -405,7 +405,8 @@ describe('delayed messages without a queue', () => {
     const queue = `projects/${projectId}/locations/local/queues/q`;
     const ptk = await connected({ relay: false, queues: [queue] });
     await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: hourMs });
-    // As if an earlier version had published it.
+    // Closes the publisher and deletes its row in `services`, as if an earlier toolkit version had
+    // published the message.
     await ptk.close();
     await testPool().query(`delete from ${schemaOf(projectId)}.services`);
     const reschedule = [
@@ -509,7 +510,7 @@ describe('doctor', () => {
       DATABASE_URL: Object.assign(new URL(url), { username: role, password: 'test' }).href,
     };
     const { code, findings, notes } = await doctor([], asRole);
-    // The server of the tests runs without fsync.
+    // The Postgres server of the tests runs without fsync, so `doctor` adds a note about that.
     expect([code, findings, notes]).toMatchObject([
       1,
       [{ level: 'warning', what: 'synchronous_commit' }],

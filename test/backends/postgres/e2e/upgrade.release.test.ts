@@ -47,7 +47,10 @@ const projectId = 'shop';
 
 const tooLong = (waits: readonly LockWait[]) => waits.filter(({ ms }) => ms > longestWaitMs);
 
-/** Runs `statement` in a transaction, which ends 1.2 seconds after a session begins to wait. */
+/**
+ * Runs `statement` in a transaction and starts `meanwhile`. Commits 1.2 seconds after another
+ * session begins to wait for a lock.
+ */
 async function blockWith(owner: pg.Pool, statement: string, meanwhile: () => Promise<unknown>) {
   const client = await owner.connect();
   await client.query(`BEGIN; ${statement}`);
@@ -188,7 +191,8 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
     [stepBeganMs, bookedBefore] = [nowMs, booked];
   };
 
-  // Version 0.3.0 creates the schema and writes the rows that are copied.
+  // Version 0.3.0 creates the schema, and writes the rows that the test later copies to fill the
+  // tables.
   await migrate('0.3.0').done;
   await owner.query(ledgerTables);
   await database.grant();
@@ -244,7 +248,8 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
       'the slow handlers have ended',
       async () => {
         const running = current().filter(({ isRunning }) => isRunning);
-        // Duplicates keep coming, because one may meet a lease that has expired by then.
+        // Publishes more duplicates of the running messages on every poll, in case a handler's
+        // lease has expired since the last poll.
         await Promise.all(running.map(publishCopy));
         return running.length === 0 && current().length >= runs;
       },
@@ -281,7 +286,7 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
     consumers.every(
       (name) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) === 0,
     ) && (await ledgerFaults(owner, consumers)).lost.length === 0;
-  // After a timeout, the assertions below tell what is missing.
+  // A timeout is not thrown here, because the assertions below show what is missing.
   const hasFinished = await until('all is booked', isFinished, 150_000, 500).then(
     () => true,
     () => false,
@@ -318,7 +323,8 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
   expect.soft(new Set(crossings).size).toBe(4);
   expect.soft(handovers.length).toBeGreaterThan(0);
 
-  // The same measurement reports a migration that does block the workers.
+  // A control: checks that the measurement of lock waits does detect a migration that blocks the
+  // workers.
   await blockWith(owner, 'ALTER TABLE pubsub_toolkit.streams ADD blocking integer', () =>
     tellAll('publish'),
   );

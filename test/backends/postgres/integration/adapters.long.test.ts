@@ -1,6 +1,6 @@
 /**
- * The adapters for Knex, TypeORM, Sequelize and postgres.js. Each library logs as much as it can,
- * and renames or transforms results.
+ * Tests the adapters for Knex, TypeORM, Sequelize and postgres.js. Each library is configured to
+ * log as much as it can, and to rename or transform results.
  */
 
 import { inspect } from 'node:util';
@@ -85,7 +85,7 @@ afterAll(async () => {
 });
 
 type Work<T> = (open: Open) => Promise<T>;
-/** An open transaction of a library. */
+/** An open transaction of one of the SQL libraries under test. */
 type Open = {
   readonly own: object;
   adapted(): AdaptedTransaction;
@@ -94,13 +94,15 @@ type Open = {
 };
 type Library = {
   readonly adapter: string;
-  /** What users mistake for a transaction. */
+  /** Objects of the library that users might pass by mistake in place of a transaction. */
   readonly others: readonly unknown[];
   adapt(given: never): AdaptedTransaction;
   transaction(work: Work<unknown>): Promise<unknown>;
-  /** Where the library's users look for the SQLSTATE. */
+  /**
+   * The expected shape of a query error, with the SQLSTATE where this library's users look for it.
+   */
   readonly failure: object;
-  /** What `publish` says after the end of the transaction. */
+  /** The error text of a `publish` that is called after the transaction has ended. */
   readonly ended: string;
 };
 

@@ -52,7 +52,8 @@ test('an idle process sends at most twice as many statements for 145 subscriptio
     while (subscriptions < count)
       await ptk.subscribe(`sub-${subscriptions++}`, () => {}, { topic: 'orders' });
     await countIn(5);
-    // Long enough for the sweeps, the expiry and the renewal of the registrations.
+    // Long enough for every periodic job to run: the sweeps for stuck messages, the deletion of
+    // expired rows, and the renewal of the service's registration.
     return countIn(360);
   };
   const [one, many] = [await countWith(1), await countWith(145)];
@@ -96,7 +97,7 @@ test('an advance directly after connect releases a stored delayed message', asyn
   await publisher.subscribe('orders', handle);
   await publisher.publish('orders', { text: 'later', delayMs: 60_000 });
   await emulator().time.advance(1_000);
-  // Holds the first read of the new connection's timers until the message is due.
+  // Delays the new subscriber's first read of the `retries` table until the message is due.
   const { promise: advanced, resolve } = Promise.withResolvers<void>();
   const { query } = pg.Client.prototype;
   const spy = vi.spyOn(pg.Client.prototype, 'query').mockImplementation(function (

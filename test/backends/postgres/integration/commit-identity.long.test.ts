@@ -56,7 +56,8 @@ test.each([
     const ptk = await connected();
     const publish = (transaction: pg.PoolClient) =>
       ptk.publish('payments', { stream: 's', key: randomUUID(), text: 'paid' }, { transaction });
-    // The connection has then served a transaction before the reset.
+    // A first transaction, so that the database connection has been used before the statistics are
+    // reset.
     await ptk.transaction(publish);
     wire.identityQueries = 0;
     const committing = ptk.transaction(async (transaction) => {

@@ -10,8 +10,8 @@ afterAll(dropSchemas);
 const connected = clientConnections();
 
 /**
- * As that of Cloud SQL's connector: the socket is already connecting, and ignores the host and port
- * that `pg` passes to it.
+ * Imitates the socket of Cloud SQL's connector: it is already connecting, and ignores the host and
+ * port that `pg` passes to it.
  */
 function connectorSocket({ hostname, port }: URL): Socket {
   const socket = connect(Number(port || 5432), hostname);
@@ -26,8 +26,8 @@ test('all connections of the toolkit use the stream function and the password fu
     connectionString: undefined,
     application_name: schema,
     idleTimeoutMillis: 0,
-    // The test's own server, so a connection without the stream function succeeds and is counted
-    // below.
+    // The real address of the test server. A connection that bypasses the `stream` function
+    // therefore succeeds, and shows up in the count below.
     host: url.hostname,
     port: Number(url.port || 5432),
     user: decodeURIComponent(url.username),

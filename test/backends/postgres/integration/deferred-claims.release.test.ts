@@ -16,7 +16,10 @@ beforeEach(stopRenewals);
 type Context = { transaction: pg.PoolClient; attempt: number; fence?: number };
 type Handle = (context: Context, key: string) => unknown;
 
-/** A worker that has become busy. Its handler writes a row for each message, and then calls `handle`. */
+/**
+ * Starts a worker and loads it until it records keys inside the handler's transaction instead of
+ * before it. The handler writes a row for each message, and then calls `handle`.
+ */
 async function busyWorker(options: object, handle: Handle, expiredLeaseMs?: number) {
   const world = await begin({ pool: { options: '-c lock_timeout=70s' } });
   const { ptk, schema, effects, rows } = world;
@@ -32,7 +35,7 @@ async function busyWorker(options: object, handle: Handle, expiredLeaseMs?: numb
   }
   const recordOf = async (key: string) =>
     (await store.records.get(dedupIdOf({ consumer: 'orders', key })))?.record;
-  /** For each run, whether its claim was written. */
+  /** By key, for each handler call: whether the key's dedup record was already committed. */
   const claimed: Record<string, boolean[]> = {};
   const handler = async (input: { key: string }, context: Context) => {
     for (const { key } of [input].flat()) {

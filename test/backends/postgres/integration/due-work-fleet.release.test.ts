@@ -9,7 +9,9 @@ afterAll(dropSchemas);
 
 const [count, gapMs, delayMs, periodMs] = [70, 300, 5_000, 30_000];
 
-/** The reading statements for each message, beyond the polls of an equally long idle period. */
+/**
+ * Measures the SQL reads per message, after subtracting the polls of an equally long idle period.
+ */
 async function readsPerMessage(workers: number) {
   const { openStore, idle, reads } = await virtualPostgres((await emptyStore()).schema);
   let [draws, deliveries] = [0, 0];

@@ -17,7 +17,7 @@ describe.each([
   ['a batch', { batch: { size: 1 } }, {}],
   ['a message of a stream', {}, { stream: 'orders' }],
 ])('%s', (_, mode, position) => {
-  /** Runs `handle` once, and returns what became of the message. */
+  /** Runs `handle` once for a message, and returns the outcome for that message. */
   async function attempt(
     { ptk }: Awaited<ReturnType<typeof begin>>,
     handle: (context: Context, message: object) => unknown,
@@ -51,7 +51,8 @@ describe.each([
     async (_, options, end, error, resolvedKeys) => {
       const world = await begin();
       const { ptk, effects, rows, schema } = world;
-      // Its promise is not that of `publish`, so a rejection would be unhandled.
+      // This async wrapper returns a different promise than `ptk.publish`, so a rejection that
+      // nobody awaits would be reported as unhandled.
       const publish = async (transaction: pg.PoolClient, key: string) =>
         ptk.publish('events', { key, text: '', stream: 'hot' }, { transaction });
       await ptk.publish('events', { key: 'first', text: '', stream: 'hot' });

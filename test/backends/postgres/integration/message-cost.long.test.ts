@@ -8,7 +8,8 @@ beforeEach(stopRenewals);
 const count = 60;
 const batch = { size: 20, waitMs: 60_000 };
 
-// Messages share their statements outside transactions, so those counts are upper bounds.
+// Outside transactions, several messages can share one statement, so the `outside` counts are upper
+// bounds.
 test.each([
   ['no transaction', {}, false, { inTransaction: 0, outside: 2, dedup: 2, cursors: 0 }],
   [
@@ -73,7 +74,8 @@ test.each([
     const { true: scripts = [], false: others = [] } = Object.groupBy(sent, (text) =>
       String(text.includes('ptk_step')),
     );
-    // A connection is identified, and its statements are prepared, only once.
+    // Some statements run only once for each database connection: those that identify the
+    // connection, and those that prepare other statements.
     const statements = scripts
       .flatMap((text) => text.split('; '))
       .filter((text) => !/^(PREPARE|DISCARD|SELECT pg_backend_pid)/.test(text));

@@ -31,7 +31,8 @@ test('a migration behind the locks of a dump lets services read and write, and f
 test('a backfill commits in batches, and holds no rows while another transaction has one', async () => {
   const schema = await versionOne(2_500);
   const gate = `hashtext('${schema}')`;
-  // Stands for a row lock, which cannot be taken before the columns are added.
+  // This trigger makes the backfill wait at one row, as a row lock would. A real row lock would
+  // already block the migration when it adds the columns.
   await rows(`create function ${schema}.wait() returns trigger language plpgsql
       as $$ begin perform pg_advisory_xact_lock(${gate}); return new; end $$;
     create trigger wait before update on ${schema}.dedup for each row when (old.id = '999') execute function ${schema}.wait()`);

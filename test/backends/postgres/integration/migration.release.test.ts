@@ -107,7 +107,10 @@ describe('an index build that waits for an old snapshot', () => {
   });
 });
 
-/** A concurrent build unlocks its table shortly before it commits the index as valid. */
+/**
+ * Simulates the end of `CREATE INDEX CONCURRENTLY`: the table is already unlocked, but the
+ * transaction that marks the index as valid has not committed yet.
+ */
 async function endingBuild() {
   const schema = await versionOne();
   const [migration] = migrationsOf(schema).slice(1);

@@ -51,7 +51,10 @@ afterAll(async () => {
 let schemas = 0;
 const nextSchema = () => `test_${++schemas}`;
 const pollMs = 3_600_000;
-/** Only a timer can cause a scan, because no time seems to pass. */
+/**
+ * A system whose monotonic clock stands still. The store therefore never scans a table because time
+ * has passed, only because a timer has fired.
+ */
 const scansOnTimers: System = {
   ...patientSystem,
   clock: { ...patientSystem.clock, monotonicMs: () => 0 },
@@ -107,8 +110,10 @@ const insertRows = (table: string, count: number, columns: Readonly<Record<strin
     from generate_series(1, ${count}) n`);
 
 /**
- * Half of the rows were due in the past, and the others at the end of their claims. A flush looks an
- * hour ahead, so rows at that distance would enter its range while the test runs.
+ * Simulates a large amount of finished work in the queue tables. Half of the rows have a due time
+ * two hours ago. The others have one two hours ahead, like rows that a worker had claimed. One hour
+ * would not do: a flush of the outbox looks an hour ahead, and would reach those rows while the
+ * test runs.
  */
 async function finishWork(schema: string) {
   const dueAt = `now() + (n % 2 * 2 - 1) * interval '2 hours' + n * interval '1 ms'`;
@@ -126,7 +131,10 @@ async function finishWork(schema: string) {
   }
 }
 
-/** The buffers that statements touch from the start of the work until none has run for a moment. */
+/**
+ * Counts the Postgres buffers that statements on this schema touch, from the start of `work` until
+ * the count stops changing.
+ */
 async function buffersOf(schema: string, work: () => Promise<unknown>): Promise<number> {
   await pool.query('select pg_stat_statements_reset()');
   await work();
@@ -183,8 +191,9 @@ test.each([
       await isHandled(key);
     };
     const cost = (kind: string) => buffersOf(schema, () => send(kind));
-    // A timer, or a row that is read a second late, causes a scan by design. So the test compares
-    // the cheapest messages: the fault makes every message scan.
+    // A timer, or a row that is read a second late, causes an occasional full scan by design. So
+    // the test compares the cheapest messages: the bug under test would make every message cause a
+    // scan.
     const before = new Map<string, number>();
     for (const kind of Object.keys(messages('')))
       before.set(kind, Math.min(await cost(kind), await cost(kind), await cost(kind)));
@@ -214,10 +223,11 @@ describe('without waiting for a poll', () => {
   test.each([undefined, 's'])(
     'a relay publishes an entry that commits long after it was due, with stream %s',
     async (stream) => {
-      // The relay's rechecks must not help.
+      // Stretches the timers, so that the outbox relay cannot find the entry by a later recheck.
       stretchSystemTimeouts(6_000);
       const { ptk, schema, isHandled } = await shop(scansOnTimers, true);
-      // The first round of a relay searches in full.
+      // A relay's first search covers the whole outbox, so this message gets that search out of the
+      // way.
       const first = { key: 'first', text: 'x' };
       await ptk.transaction((transaction) => ptk.publish('orders', first, { transaction }));
       await isHandled('first');
@@ -283,7 +293,10 @@ describe("a stream's pending entries", () => {
 });
 
 describe('doctor', () => {
-  /** @returns its warnings about transactions, at a later time */
+  /**
+   * @returns a function that gives the warnings of `doctor` about open transactions, as if
+   * `minutesLater` minutes had passed
+   */
   async function doctor() {
     const { store, schema } = await emptyStore();
     return async (minutesLater: number) => {

@@ -107,7 +107,7 @@ describe.each(Object.entries(ways))('in a handler, the models of %s', (name, { o
         await errorOf(() =>
           outer.nested(async (inner) => {
             await write(inner, 'discarded');
-            // Kysely has one level of transactions.
+            // Kysely has no nested transactions.
             if (name !== 'Kysely') await inner.nested((deep) => write(deep, 'deep'));
             await inner.raw('select 1 / 0');
           }),
@@ -131,7 +131,8 @@ describe.each(Object.entries(ways))('in a handler, the models of %s', (name, { o
 
   test('roll back at a timeout, and reject later statements', async () => {
     const ptk = await start();
-    // The limit outlasts the test, which finds the limit's timer by this duration and fires the timer.
+    // The handler's timeout is longer than the test. The test finds the timer by this unusual
+    // duration, and fires it directly.
     const timeoutMs = 543_210;
     const timers = vi.spyOn(globalThis, 'setTimeout');
     onTestFinished(() => timers.mockRestore());

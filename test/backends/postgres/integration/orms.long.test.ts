@@ -131,7 +131,7 @@ const orms: Record<string, Orm> = {
   },
 };
 
-/** A connection, and a table `orders` in its schema. */
+/** Connects the toolkit, and creates a table `orders` in its schema. */
 async function shop<Transaction>(
   client: Queryable,
   database: (schema: string) => Database<Transaction>,
@@ -267,7 +267,10 @@ test('an adapter refuses what is not of its ORM', () => {
 });
 
 describe('a handler with transaction: true', () => {
-  /** The first run of each message fails after its insert. */
+  /**
+   * Checks that a message inserts exactly one row, although its first attempt fails after the
+   * insert.
+   */
   async function insertsOnce<Transaction>(
     { ptk, schema, orders }: Awaited<ReturnType<typeof shop<Transaction>>>,
     insert: (transaction: Transaction, schema: string, id: string) => PromiseLike<unknown>,

@@ -33,7 +33,10 @@ const topicOf = { billing: 'orders', audit: 'orders', mailing: 'receipts' };
 const consumers = Object.keys(topicOf);
 const retry = { attempts: 3, minMs: 100, maxMs: 500 };
 
-/** On a busy machine, the emulator responds late. The relay then publishes again. */
+/**
+ * On a busy machine, the emulator responds late, and the outbox relay then publishes again. This
+ * function recognizes the log entry for that case.
+ */
 const isSlowPublish = (fields: object): boolean =>
   /^(publish|topic \S+) (gave no answer|is not responding)|DEADLINE_EXCEEDED/.test(
     Object(fields).reason,
@@ -73,7 +76,7 @@ test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} han
   const pools: pg.Pool[] = [];
   const closers: (() => Promise<void>)[] = [];
   onTestFinished(async () => void (await Promise.all(closers.map((close) => close()))));
-  /** What `audit`, which has no transaction, has handled. */
+  /** The messages handled by the subscription `audit`, whose handler has no transaction. */
   const audited: { key: string | undefined; stream: string | undefined }[] = [];
   const receipts = new Set<string | undefined>();
   const early: unknown[] = [];
@@ -99,7 +102,8 @@ test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} han
       async (message, { transaction, attempt, send }) => {
         const { key, stream, attributes } = message;
         if (Date.now() < Number(attributes.due)) early.push(key);
-        // The handlers hold every server connection at once, and then each needs another write.
+        // Tracks how many handlers are open at once. The test wants them to hold all of PgBouncer's
+        // server connections, and then each to need another write.
         mostOpen = Math.max(mostOpen, ++open);
         await book(transaction, 'billing', message, name)
           .then(() => transaction.query('SELECT pg_sleep($1)', [attributes.seconds ?? 0]))
@@ -144,8 +148,9 @@ test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} han
       until(`${key} has a receipt`, () => receipts.has(key), hangMs, 100);
 
     /**
-     * Dead letters of streams come first, from all instances at once. An instance then waits for
-     * receipts, so that the queue in PgBouncer does not grow without bounds on a slow machine.
+     * Publishes this instance's messages. Those that will be dead-lettered come first, from all
+     * instances at once. The instance then waits for the handlers' receipts as it publishes, so
+     * that the queue in PgBouncer does not grow without bounds on a slow machine.
      */
     async function publishAll() {
       const own = `own-${index}`;
@@ -206,7 +211,7 @@ test(`${instanceCount} instances on a PgBouncer pool of ${serverConnections} han
     ) &&
     (await ledgerFaults(owner, ['billing', 'mailing'])).lost.length === 0 &&
     (await letters()).length >= dead.length;
-  // After a timeout, the assertions below tell what is missing.
+  // A timeout is not thrown here, because the assertions below show what is missing.
   const hasFinished = await until('all is booked', isFinished, hangMs, 500).then(
     () => true,
     () => false,

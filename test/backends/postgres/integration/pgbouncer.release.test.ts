@@ -37,8 +37,8 @@ describe.each([true, false])('behind PgBouncer in transaction mode, with listen:
     const start = (own: typeof pool, relay: boolean) =>
       connected(postgres(own, { schema, listen, pollMs: 50 }), { projectId, log, relay });
     const worker = () => start(newPool({ connectionString: bouncer.url, max: 2 }), true);
-    // The publisher does not relay, so only a poll or a notification tells the workers of its
-    // commits.
+    // The publisher does not publish its own outbox (`relay: false`), so the workers learn of its
+    // commits only from a poll or a notification.
     const [publisher, ...workers] = await Promise.all([start(pool, false), worker(), worker()]);
     await pool.query(`create table ${schema}.ledger (line serial, key text, stream text)`);
 
@@ -132,7 +132,7 @@ test.each([
   });
   onTestFinished(async () => {
     await ptk.close();
-    // The pool outlives PgBouncer, whose end cuts its idle connections.
+    // PgBouncer stops before this pool ends, which breaks the pool's idle connections.
     pool.on('error', () => {});
     await single.stop();
   });
@@ -141,7 +141,7 @@ test.each([
     topic: 'replies',
   });
   const reply = async ({ key }: { key: string }, transaction: PoolClient) => {
-    // Longer than a lease.
+    // This handler call takes longer than the stream's lease of 300 ms.
     if (key === 'k1') await transaction.query('select pg_sleep(0.4)');
     const large = key === 'k2' ? 'x'.repeat(2_000_000) : '';
     const drafts = [
@@ -157,7 +157,8 @@ test.each([
   const leases = { fifo: { leaseMs: 300 } };
   await ptk.subscribe('orders', handle, { transaction: true, ...leases, ...mode } as never);
 
-  // The stream's other messages are parked until its first is released.
+  // The stream's first message is delayed, so the later ones wait in the database until it is
+  // published.
   const inStream = (n: number) => ({ key: `k${n}`, id: `k${n}`, stream: 's', text: '' });
   await ptk.publish('orders', { ...inStream(1), delayMs: 3_600_000 });
   await ptk.publish(

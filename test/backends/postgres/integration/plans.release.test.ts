@@ -12,10 +12,16 @@ const { begin } = postgresConnections();
 type Plan = Record<string, unknown> & { readonly Plans?: readonly Plan[] };
 
 const rows = 20_000;
-/** A batch of the expiry is the most that a statement should touch in one table. */
+/**
+ * The most rows that a statement may touch in one table. Expired rows are deleted in batches of
+ * this size.
+ */
 const mostRows = 1_000;
 
-/** The latest parameters of each statement that the toolkit sends for some traffic. */
+/**
+ * Runs sample traffic, and returns each SQL statement that the toolkit sent, with its latest
+ * parameters.
+ */
 async function recordedTraffic() {
   const statements = new Map<string, { values: unknown[]; tuning: string | undefined }>();
   class Recording extends pg.Client {
@@ -34,7 +40,8 @@ async function recordedTraffic() {
   });
   const send = await startTraffic(ptk);
   await send(100);
-  // The sequencer, a parked message and its sweep.
+  // Exercises the statements that number messages, that store a message which arrives out of order,
+  // and that search for such stored messages.
   await ptk.publish('orders', [
     { key: 'first', stream: 'stream-0', text: '', delayMs: 3_600_000, id: 'first' },
     { key: 'second', stream: 'stream-0', text: '' },
@@ -52,7 +59,7 @@ async function recordedTraffic() {
   };
 }
 
-/** The nodes of a plan that scan a filled table, or read many rows. */
+/** The nodes of a query plan that scan one of the filled tables, or read many rows. */
 function scansIn(plan: Plan, filled: ReadonlySet<unknown>): string[] {
   const count = (name: string) => Number(plan[name] ?? 0);
   const read = (count('Actual Rows') + count('Rows Removed by Filter')) * count('Actual Loops');
@@ -103,11 +110,12 @@ test.each(searchSize({ usual, search: [...usual, 'were never gathered'] }))(
     const scans: string[] = [];
     for (const [text, { values, tuning }] of statements) {
       const { client, rollback } = await begun();
-      // Behind a pooler the toolkit's connections have no settings of their own. The rollback
-      // undoes them.
+      // Applies the session settings of the toolkit's connections, until the rollback. One case
+      // runs without those settings, because behind a connection pooler the toolkit has none.
       if (tuning && statistics !== 'are current')
         await client.query(tuning, [Object(client).processID]);
-      // An insert that must not conflict does so when it runs again; it reads no table.
+      // Running a recorded INSERT again can violate a unique key. That error is ignored, because
+      // such an INSERT reads no table.
       const explained = await client
         .query(`explain (analyze, buffers, format json) ${text}`, values)
         .catch((error) => (error.code === '23505' ? undefined : Promise.reject(error)))

@@ -62,7 +62,8 @@ test.each([undefined, 'account'])(
   'after DISCARD ALL, a message (stream: %s) takes effect once and loses no attempt',
   async (stream) => {
     const { handle, pool, warnings, attempts } = await subscribed({}, stream);
-    // The first transaction of a connection prepares only its last statement.
+    // Handles two messages first, because in a connection's first transaction only the last
+    // statement is prepared.
     for (const key of ['a', 'c']) await handle(key);
     await pool.query('discard all');
     await handle('b');
@@ -94,7 +95,7 @@ test('a plan that was made for a small table is replaced after the table has gro
     await client.query(
       "create temp table keys (id text primary key); insert into keys values ('1'); analyze keys",
     );
-    // Postgres keeps a plan from the sixth run on.
+    // Postgres caches a prepared statement's query plan from the sixth execution on.
     for (let run = 0; run < 6; run++) await lookUp();
     await client.query('insert into keys select generate_series(2, 20000)');
     const before = await scans();

@@ -14,7 +14,7 @@ import { patientSystem } from '../../../support/time/patient-system.ts';
 
 afterAll(dropSchemas);
 
-/** A pool that lists the statements about the outbox and its relays. */
+/** A pool that records in `sent` the statements about the outbox and its relays. */
 function recordingPool(sent: string[]) {
   class Recording extends pg.Client {
     override query(...call: never[]): never {
@@ -26,7 +26,10 @@ function recordingPool(sent: string[]) {
   return newPool({ Client: Recording });
 }
 
-/** Processes that never poll. Their monotonic clock stands still, so no sweep is ever due. */
+/**
+ * Simulates several processes that never poll. Their monotonic clock stands still, so no periodic
+ * search is ever due.
+ */
 async function fleet(options: PostgresOptions = {}) {
   const { schema } = await emptyStore();
   const publisher = recordingPublisher();
@@ -46,7 +49,7 @@ async function fleet(options: PostgresOptions = {}) {
     return runtime;
   };
   const writer = await start();
-  // One client carries every transaction.
+  // All of the application's transactions use the same database connection.
   const pool = newPool({ max: 1 });
   let count = 0;
   const publish = async (stream?: string) => {

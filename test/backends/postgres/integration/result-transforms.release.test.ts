@@ -1,4 +1,6 @@
-/** Libraries that rename the columns of a result, or parse its values. */
+/**
+ * Tests the toolkit with SQL libraries that rename the columns of a result, or parse its values.
+ */
 
 import { sql } from 'drizzle-orm';
 import { drizzle } from 'drizzle-orm/node-postgres';
@@ -68,11 +70,13 @@ describe.each([
     ],
   ] as const;
 
-  // Outside a search, only the transforms of both names and values run.
+  // Only `npm run test:search` runs all transforms. Other runs use the last two, which change both
+  // column names and values.
   const selected = transforms.slice(searchSize({ usual: -2, search: 0 }));
 
   describe.each(selected)('with %s', (name, transform) => {
-    // Each transform meets one adapter in each version, and in a search both adapters.
+    // With each version of postgres.js, a transform is tested through one of the two adapters, in
+    // alternation. `npm run test:search` tests both adapters.
     const turn = transforms.findIndex(([other]) => other === name) + Number(library === postgresJs);
     const adapters = ['fromPostgresJs', 'fromDrizzle'];
     const usual = adapters.filter((_, index) => index === turn % 2);
@@ -134,7 +138,8 @@ test.each<Library>([
       return (work) => db.transaction((trx) => work(fromKnex(trx)));
     },
   ],
-  // The long tier covers these adapters without a parser.
+  // Only `npm run test:search` adds these adapters. The long tests already cover them, although
+  // without the global `pg` type parser that this test installs.
   ...searchSize<Library[]>({
     usual: [],
     search: [

@@ -17,7 +17,10 @@ const adding = (table: string) =>
   `insert into ${table} as e values ($1) on conflict (id) do update set n = e.n + 1`;
 const hour = 3_600_000;
 
-/** Lists the round trips of a pool's own connections, without those of the toolkit's copy of it. */
+/**
+ * Records the statements that are sent on this pool's connections. The toolkit's internal pool,
+ * which copies this pool's options, is not recorded.
+ */
 function roundTripsOf(pool: pg.Pool): string[] {
   const sent: string[] = [];
   const connect = pool.connect.bind(pool);
@@ -37,7 +40,10 @@ function roundTripsOf(pool: pg.Pool): string[] {
   return sent;
 }
 
-/** After `kill`, their sockets are closed, and no further statement reaches the server. */
+/**
+ * A `pg` client class that simulates the death of a process: after `kill`, the sockets of all its
+ * instances are closed, and no further statement reaches the server.
+ */
 function mortalClients() {
   let isKilled = false;
   const sockets = new Set<{ destroy(): void }>();
@@ -258,8 +264,8 @@ describe.each([
     const takeovers = ofOther.filter((text) => text.includes(`UPDATE "${schema}".${table}`));
     expect([attempts, takeovers]).toEqual([[1], []]);
 
-    // A duplicate may take over between the rollback and the write of the failure. A batch then
-    // repeats its first attempt, so the attempts are not compared again.
+    // Between the rollback and the write that records the failure, a duplicate may take over the
+    // key. A batch then repeats its first attempt, so the test does not compare `attempts` again.
     await second.close();
     first.resume();
     ending.resolve();
@@ -326,7 +332,8 @@ test.each([
   expect(isFull).toEqual(expected);
 });
 
-// The first transaction of a connection turns the check on in another way than the later ones.
+// The toolkit turns on `client_connection_check_interval` in one way for a connection's first
+// transaction and in another way for later ones, so both are tested.
 test.for([
   ['first', []],
   ['second', ['before']],
@@ -404,7 +411,8 @@ test('a handler that has raised the idle timeout may stay silent for longer', as
       await transaction.query(`set local idle_in_transaction_session_timeout = ${hour}`);
       runs += 1;
       const socket = Object(transaction).connection.stream;
-      // The second timeout follows the server's confirmation.
+      // Stays idle for two socket timeouts. The second comes only after the server has responded to
+      // the toolkit's check of the connection.
       for (const _ of [1, 2]) await once(socket, 'timeout');
       await transaction.query(adding(effects), [key]);
     },

@@ -1,4 +1,7 @@
-/** Savepoints on a client that the toolkit lends, while a publish is still running. */
+/**
+ * Tests savepoints on a `pg` client that the toolkit passes to user code, while a publish on that
+ * client is still running.
+ */
 
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { sql } from 'drizzle-orm';

@@ -117,7 +117,7 @@ describe('the schema', () => {
         SINK: 'log',
         DEAD_LETTER_TOPIC: 'dead',
       };
-      // Opening the store loads no client of Google's.
+      // Opening the Postgres store does not load any of Google's client libraries.
       const inCloud = openRuntime(configOf(program, environment, { database, relay: false }), {
         log: silentLog,
         database,
@@ -166,7 +166,7 @@ describe('the schema', () => {
     });
     await before.close();
 
-    // The same rows, in the tables and columns that version 1 has.
+    // Creates version 1 of the schema, and copies the rows into the tables and columns that it has.
     await rows(migrationScript(schema, 1));
     const tables =
       await rows(`select table_name::text as name, string_agg(column_name, ', ') as columns from information_schema.columns

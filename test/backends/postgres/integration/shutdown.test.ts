@@ -13,8 +13,8 @@ const shutdown = Buffer.concat([
 ]);
 
 /**
- * The server's URL behind a proxy that ends each login with a shutdown, as a busy process reads the
- * two: in one piece.
+ * Starts a proxy, and returns the Postgres URL through it. The proxy sends the end of each login
+ * together with a shutdown error, in one chunk, which is how a busy process would read them.
  */
 async function shuttingDown(): Promise<string> {
   const url = new URL(inject('postgresUrl'));

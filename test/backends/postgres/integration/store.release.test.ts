@@ -53,7 +53,7 @@ test('a closed store refuses calls with an error that callers do not retry, and 
     log: console,
   });
   await store.ready();
-  // Neither the goodbye nor the end of the stream reaches the server.
+  // Neither the client's Terminate message nor the closing of the socket reaches the server.
   for (const socket of sockets) Object.assign(socket, { write: () => true, end: () => socket });
   await Promise.all([store.close(), clock.advance(2_000)]);
   expect(sockets.map(({ destroyed }) => destroyed)).toEqual([true]);

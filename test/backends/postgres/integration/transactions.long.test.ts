@@ -311,7 +311,10 @@ const places = [
 ] as const;
 
 describe.each(places)('the transaction of a handler, %s', (name, place, fifo) => {
-  /** Outside a search, each row runs in only one of the places. */
+  /**
+   * Spreads test cases over the entries of `places`, so that each case runs under only one entry.
+   * `npm run test:search` runs every case under all of them.
+   */
   const shareOf = <Row>(rows: Row[]) =>
     searchSize({
       usual: rows.filter((_, index) => places[index % places.length]?.[0] === name),
@@ -330,7 +333,8 @@ describe.each(places)('the transaction of a handler, %s', (name, place, fifo) =>
         'orders',
         async ({ key }, { transaction, send }) => {
           for (const id of ['total', key]) await transaction.query(adding(effects), [id]);
-          // These two need a connection of the toolkit while the handler holds the pool's.
+          // The next two calls need one of the toolkit's internal connections, while the handler
+          // holds a connection of the application's pool.
           await send({ topic: 'mails', text: 'x', orderingKey: 'k' });
           await worker.delays.cancel('nothing');
         },
@@ -769,7 +773,7 @@ test('the loss of every idle connection ends no process, and the next message is
         rows(`select pid from pg_stat_activity where pid in (${ended.map(({ pid }) => pid)})`),
       )
       .toEqual([]);
-    // The pools have read those errors by the end of another round trip.
+    // One more round trip gives the pools time to read the errors of the terminated connections.
     await rows('select 1');
     await ptk.publish('orders', { key, stream: 's', text: '' });
     await expect
@@ -807,7 +811,8 @@ test('keys, streams, consumers, attributes and bodies arrive unchanged, and are 
   };
   for (const one of odd) {
     const message = { text: one, attributes: { odd: one } };
-    // The second message is parked until the first is released.
+    // The first message is delayed, so the second waits in the database until the first is
+    // published.
     await ptk.publish(
       'orders',
       { ...message, key: `1${one}`, stream: one, delayMs: 200, id: `1${one}` },

@@ -13,13 +13,15 @@ export function stopRenewals(): void {
   const { clock } = system;
   const nowMs = clock.monotonicMs();
   let { after } = clock;
-  // The delay of a nack can have the same length, but does not last until the close.
+  // Drops the timers that renew leases. The timer of a delayed nack can have the same duration, so
+  // the option `untilClose` tells the two apart.
   const unlessRenewal: typeof after = (delayMs, run, options) =>
     options === untilClose && Math.abs(delayMs - renewEveryMs) < 0.001
       ? () => {}
       : after(delayMs, run, options);
   const restore = overrideSystemClock({ monotonicMs: () => nowMs });
-  // Each connection of a test replaces this method, to stretch its timeouts.
+  // Test setup assigns `clock.after` whenever it connects, to stretch the timeouts. The setter
+  // keeps `unlessRenewal` in front of the assigned function.
   Object.defineProperty(clock, 'after', {
     get: () => unlessRenewal,
     set(next) {
@@ -32,7 +34,7 @@ export function stopRenewals(): void {
   });
 }
 
-/** A class for a pool's `Client`, and the round trips of all its instances. */
+/** A client class for a pool's `Client` option, and the round trips of all its instances. */
 export function recordedClients() {
   const sent: string[] = [];
   class Client extends pg.Client {

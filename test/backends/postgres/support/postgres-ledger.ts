@@ -1,8 +1,8 @@
 import type pg from 'pg';
 
 /**
- * The tables of an application. They have no unique constraint, so the toolkit alone prevents a
- * repeated booking.
+ * The tables of a sample application. They have no unique constraint, so only the toolkit prevents
+ * a message from being written to the ledger twice.
  */
 export const ledgerTables = `
   CREATE TABLE orders (line serial, key text, stream text);
@@ -13,13 +13,16 @@ type Client = Pick<pg.PoolClient, 'query'>;
 type Order = { readonly key?: string | undefined; readonly stream?: string | undefined };
 
 /**
- * Records a message that every consumer must book. In a transaction, call it after `publish`: the
- * stream is then locked, so `line` follows the order of commits.
+ * Records a message that every consumer is expected to write to the ledger. In a transaction, call
+ * this after `publish`: the stream is then locked, so the column `line` follows commit order.
  */
 export const recordOrder = (client: Client, { key, stream }: Order): Promise<unknown> =>
   client.query('INSERT INTO orders (key, stream) VALUES ($1, $2)', [key, stream]);
 
-/** Books a message, with the number of bookings of its stream that have committed before. */
+/**
+ * Inserts a ledger row for a handled message. The row includes how many rows of the same stream
+ * were committed before it.
+ */
 export const book = (
   client: Client,
   consumer: string,

@@ -13,7 +13,7 @@ export const views = ['streams', 'cursors', 'retries', 'delays', 'dead_letters']
 
 export const rows = async (text: string) => (await testPool().query(text)).rows;
 
-/** Runs a statement in a transaction that stays open until the result is called. */
+/** Runs a statement in a transaction, which stays open until the returned function is called. */
 export async function holding(statement: string) {
   const { client, rollback } = await begun();
   let ended: Promise<unknown> | undefined;
@@ -43,7 +43,8 @@ export async function versionOne(count = 3): Promise<string> {
 /** Begins a complete migration. `lines` collects its progress. */
 export function migrating(schema: string, pool: pg.Pool = newPool()) {
   const lines: string[] = [];
-  // The patient system would stretch the longer pauses between retries.
+  // Uses the real timers. The default of the tests stretches long timers, which would include the
+  // longer pauses between the migration's retries.
   const store = unmigratedStore({ schema }, pool, system);
   const onProgress = (line: string) => void lines.push(line);
   const done = Promise.resolve(store.migrate?.({ isComplete: true, onProgress }));
@@ -51,7 +52,10 @@ export function migrating(schema: string, pool: pg.Pool = newPool()) {
   return { store, lines, done };
 }
 
-/** The columns, indexes, migrations and unfilled rows of a schema, without its name. */
+/**
+ * Describes a schema for comparison: its columns, indexes, applied migrations and rows that still
+ * need a backfill. The schema's name is left out.
+ */
 async function contentsOf(schema: string): Promise<string[]> {
   const found = await rows(`
     select concat_ws(' ', table_name, ordinal_position, column_name, data_type, collation_name) as line
@@ -67,7 +71,7 @@ async function contentsOf(schema: string): Promise<string[]> {
 
 let newContents: readonly string[] | undefined;
 
-/** What only one of this schema and a new one has. */
+/** The differences between this schema and a freshly created one. */
 export async function differencesFromNew(schema: string): Promise<string[]> {
   if (!newContents) {
     const fresh = newSchema();

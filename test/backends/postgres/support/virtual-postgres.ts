@@ -8,7 +8,10 @@ import { system as realSystem } from '../../../../src/shared/core/time.ts';
 import { silentLog as log } from '../../../../src/testing/doubles.ts';
 import { newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
 
-/** Stores in virtual time on a real schema. They share connections, and count their reads. */
+/**
+ * Opens stores that use a simulated clock and a real Postgres schema. The stores share connections,
+ * and count their reads.
+ */
 export async function virtualPostgres(schema: string) {
   const settings = settingsOf({ schema, pollMs: 10_000 });
   const real = poolDriver(newPool(), settings, { system: realSystem, log });

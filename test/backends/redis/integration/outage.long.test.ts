@@ -111,7 +111,8 @@ describe('when Redis is unavailable', () => {
     const ready = isReady(client);
     await server.restart();
     await ready;
-    // The read has the same short timeout, which a busy machine can outlast.
+    // Polls, because the read has the same short timeout as the write, and may time out on a busy
+    // machine.
     await expect
       .poll(() => store.get('c~late').then((stored) => stored ?? 'absent'))
       .toBe('absent');

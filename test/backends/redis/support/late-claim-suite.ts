@@ -78,7 +78,10 @@ async function claiming([kind, open]: Connect) {
   const prefix = newKeyPrefix();
   const store = redisRecordStore<Note>(client, prefix, { patienceMs });
   const claim = (key: string) => store.put(key, note('r'), 'absent', 3_600_000);
-  /** Retries the claim, because a client that is still connecting may exceed `patienceMs`. */
+  /**
+   * Retries the write that claims the key, because a client that is still connecting may exceed the
+   * timeout `patienceMs`.
+   */
   const untilClaimed = (key: string) =>
     expect.poll(() => claim(key).catch(() => undefined)).toBeDefined();
   await untilClaimed('before');

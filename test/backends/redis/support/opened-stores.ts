@@ -19,7 +19,8 @@ export async function claimedWith(environment: Environment, warnings: object[] =
     const store = await records();
     const record = dedupRecord();
     await store.put('c~k', record, 'absent', 60_000);
-    // This record is a renewed claim, which the runtime marks as a long run.
+    // The record looks like a renewed lease, so the store adds the renewal time and the process,
+    // which identify a long-running handler.
     const marks = {
       renewedAtMs: expect.any(Number),
       process: expect.stringContaining(`pid ${process.pid}`),

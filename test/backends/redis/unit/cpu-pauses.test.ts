@@ -9,7 +9,10 @@ afterEach(() => {
   vi.restoreAllMocks();
 });
 
-/** A client that never connects, in a process whose time passes with or without its timers. */
+/**
+ * A Redis client that never connects. The test can let time pass with timers firing, or without, as
+ * in a process that gets no CPU.
+ */
 async function opened() {
   let nowMs = 0;
   vi.spyOn(performance, 'now').mockImplementation(() => nowMs);

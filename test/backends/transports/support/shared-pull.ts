@@ -16,7 +16,7 @@ import { manualSystem } from '../../../support/time/manual-system.ts';
 type Given = Pick<PullParts, 'options'> &
   Pick<PullRules, 'ordering'> & { readonly perSecond?: number };
 
-/** A pull as `subscribe` starts it, with its controls, on fake streams in manual time. */
+/** Starts a pull subscriber as `subscribe` does, but on fake Pub/Sub streams and a manual clock. */
 export function sharedPull(sink: Handler, { perSecond, ordering = false, ...given }: Given = {}) {
   const system = manualSystem();
   const streams: FakeSubscription[] = [];
@@ -70,7 +70,7 @@ export function sharedPull(sink: Handler, { perSecond, ordering = false, ...give
   };
 }
 
-/** A handler that ends when the test says so. */
+/** A handler that blocks until the test lets it finish. */
 export function heldHandler() {
   const started: string[] = [];
   const ends = new Map<string, (returned: unknown) => void>();

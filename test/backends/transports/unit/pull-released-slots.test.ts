@@ -3,7 +3,10 @@ import { createReleasedSlots } from '../../../../src/shared/backends/transports/
 import { testMessage } from '../../../../src/testing/doubles.ts';
 import { manualSystem } from '../../../support/time/manual-system.ts';
 
-/** The slots of ten deliveries, in a flow control of eight messages. */
+/**
+ * Ten deliveries try to give up their concurrency slot while they wait. Flow control allows eight
+ * messages, of which `held` are already in use.
+ */
 function slotsBeside(held: number) {
   const released = createReleasedSlots({
     clock: manualSystem().clock,

@@ -1,8 +1,11 @@
-/** Each mode has a topic and a subscription of its name. */
+/** The kinds of handler under test. Each has a topic and a subscription with this name. */
 export const modes = ['single', 'batch', 'ordered-batch'] as const;
 export type Mode = (typeof modes)[number];
 
-/** Keys and streams begin with their mode, so all modes book under one name. */
+/**
+ * The consumer name that every handler writes to the table `ledger`. One name is enough, because
+ * keys and streams are prefixed with their `Mode`.
+ */
 export const ledger = 'ledger';
 export const failsOnce = 'fails once';
 
@@ -18,15 +21,20 @@ export type Plan = {
 };
 
 /**
- * - `hold`: in each mode, the next call with a deferred claim keeps its transaction open.
+ * Commands for a worker. A claim is "deferred" if the key is recorded inside the handler's
+ * transaction, instead of before it.
+ * - `hold`: for each `Mode`, the next call with a deferred claim keeps its transaction open.
  * - `release`: those calls continue.
- * - `poison`: the next message with a deferred claim becomes the plan's `poison`.
+ * - `poison`: the next message with a deferred claim becomes the one that kills the process.
  */
 export type Command = 'hold' | 'release' | 'poison';
 
 export type Report =
   | { readonly said: 'ready' }
-  /** Only for calls with a deferred claim. */
+  /**
+   * Reported only for handler calls whose key is recorded inside their transaction, instead of
+   * before it.
+   */
   | { readonly said: 'holding' | 'failing'; readonly mode: Mode; readonly key: string }
   /** `running` counts the messages in all handlers of the process. */
   | { readonly said: 'crashing'; readonly key: string; readonly running: number };

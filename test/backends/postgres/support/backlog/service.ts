@@ -20,7 +20,10 @@ export type Order = {
 
 const projectId = 'shop';
 const waveSize = 100;
-/** A wave has this many consecutive messages of each stream. */
+/**
+ * Each group of messages that is published together has this many consecutive messages of each
+ * stream.
+ */
 const perStream = 10;
 
 function orderOf(mode: Mode, n: number): Order {
@@ -35,7 +38,10 @@ function orderOf(mode: Mode, n: number): Order {
 
 export type Worker = Awaited<ReturnType<typeof startWorker>>;
 
-/** Resolves once the worker has subscribed, or has met its poison. */
+/**
+ * Starts a worker process. Resolves once the worker has subscribed, or has received the message
+ * that crashes it.
+ */
 async function startWorker(plan: Plan, env: Readonly<Record<string, string>>) {
   const { name } = plan;
   const args = [join(import.meta.dirname, 'worker.ts'), JSON.stringify(plan)];
@@ -75,8 +81,8 @@ afterEach(async ({ task }) => {
 });
 
 /**
- * A database, an emulator and a publisher for one test.
- * @param copiesOf the messages to publish for the nth order of a mode
+ * Starts a database, an emulator and a publisher for one test.
+ * @param copiesOf returns the messages to publish for the nth order of a topic
  */
 export async function startService(copiesOf = (order: Order, _n: number) => [order]) {
   const database = await watchedPostgres();
@@ -147,7 +153,10 @@ export async function startService(copiesOf = (order: Order, _n: number) => [ord
       const plan = { name, build: buildOf(version), url: database.serviceUrl, modes, ...more };
       return startWorker(plan, env);
     },
-    /** Keeps up a backlog until a condition holds, however fast the machine is. */
+    /**
+     * Keeps publishing until `condition` holds, so that the subscription has a backlog however fast
+     * the machine is.
+     */
     feedUntil(mode: Mode, what: string, condition: () => boolean) {
       const feed = async () => {
         if (!condition() && (await unbooked(mode)) < 1.5 * waveSize) await publishWave(mode);
@@ -155,7 +164,7 @@ export async function startService(copiesOf = (order: Order, _n: number) => [ord
       };
       return until(`${what} (${mode})`, feed, hangMs, 100);
     },
-    /** Delivers the messages without an ack again, which saves the wait for their deadline. */
+    /** Redelivers the unacked messages now, which saves the wait for their ack deadline. */
     redeliver: (mode: Mode) => pubsub.subscription(mode).seek(new Date(1_000)),
     backlog: () => modes.reduce((sum, mode) => sum + backlog(mode), 0),
     faults: () => ledgerFaults(owner, [ledger]),

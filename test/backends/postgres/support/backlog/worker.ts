@@ -1,6 +1,6 @@
 /**
- * A worker that books a backlog, with the version of the toolkit that its plan names. It reads
- * commands from its input, reports in lines of JSON, and shuts down when its input ends.
+ * A worker program that writes a ledger row for each message, using the toolkit build named in its
+ * argument. It reads commands from stdin, reports in lines of JSON, and shuts down when stdin ends.
  */
 
 import { writeSync } from 'node:fs';
@@ -17,7 +17,8 @@ type Context = { readonly transaction: Parameters<typeof book>[0]; readonly atte
 
 const plan: Plan = JSON.parse(process.argv[2] ?? '');
 
-// A slow machine does not reach the rate from which claims are deferred, so one commit is enough here.
+// From a certain commit rate on, the toolkit records keys inside the handler's transaction. A slow
+// machine never reaches that rate, so the hook below lowers the threshold to one commit.
 let isEager = false;
 registerHooks({
   load(url, context, next) {
@@ -51,7 +52,10 @@ let toHold = new Set<Mode>();
 let released = Promise.withResolvers<void>();
 let running = 0;
 
-/** A handler sees its own key as done only if its transaction has inserted the record. */
+/**
+ * Whether the message's key was recorded inside the handler's transaction instead of before it.
+ * Only in that case does the handler already see its own key as `done`.
+ */
 async function isDeferred(consumer: Mode, { key = '' }: Order, { transaction }: Context) {
   const { rowCount } = await transaction.query(
     "SELECT FROM pubsub_toolkit.dedup WHERE id = $1 AND record::json ->> 'state' = 'done'",

@@ -4,7 +4,10 @@ import { template, topic } from './plan.ts';
 
 const tables = ['dedup', 'outbox', 'delays', 'cursors', 'streams'];
 
-/** Each text that identifies a seeded message, and the SQL for its counterpart in copy `n`. */
+/**
+ * Pairs of a text that identifies one of the original messages, and the SQL expression that
+ * replaces this text in copy number `n`.
+ */
 const replacements = [
   template,
   ...['ordered', 'plain', 'delayed'].map((kind) => `${template}-${kind}`),
@@ -31,8 +34,9 @@ function copyOf(column: string, value: unknown): string {
 }
 
 /**
- * Copies the rows of the seeded messages under new names, until there are at least `total` rows.
- * The copies are valid records: their streams continue, and their keys are duplicates.
+ * Fills the tables by copying the rows of a few real messages under new names, until there are at
+ * least `total` rows. The copies are valid records: their streams can be continued, and a message
+ * with one of their keys counts as a duplicate.
  * @returns the number of rows in each table
  */
 export async function copyRows(owner: pg.Pool, total: number): Promise<Record<string, number>> {

@@ -1,12 +1,18 @@
 export const topic = 'orders';
 
-/** Both are transactional, and `billing` also sets `retry`. */
+/** Both consumers use transactions, and `billing` also sets the option `retry`. */
 export const consumers = ['ledger', 'billing'] as const;
 
-/** Part of the names of the rows that are copied. A copy has `past-N` in its place. */
+/**
+ * A placeholder in the names of the rows that are copied to fill the tables. Copy number N has
+ * `past-N` instead.
+ */
 export const template = 'template';
 
-/** Every worker publishes to these streams, which continue from copied rows. */
+/**
+ * Every worker publishes to these streams. They already have a history, from the rows that were
+ * copied to fill the tables.
+ */
 export const liveStreams = Array.from({ length: 16 }, (_, index) => `past-${index + 1}`);
 
 export const slowMs = 6_000;
@@ -21,9 +27,9 @@ export type Plan = {
 };
 
 /**
- * - `seed`: publish the messages whose rows are copied.
+ * - `seed`: publish the messages whose rows are later copied to fill the tables.
  * - `publish`, `rest`: start and stop publishing in transactions.
- * - `slow`: each consumer's next handler with a stream, and its next without, takes `slowMs`.
+ * - `slow`: in each consumer, the next message with a stream and the next without take `slowMs`.
  */
 export type Command = 'seed' | 'publish' | 'rest' | 'slow';
 

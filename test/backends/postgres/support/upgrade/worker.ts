@@ -1,6 +1,6 @@
 /**
- * One instance of a service, with the version of the toolkit that its plan names. It reads commands
- * from its input, reports in lines of JSON, and shuts down when its input ends.
+ * One instance of a service, using the toolkit build named in its argument. It reads commands from
+ * stdin, reports in lines of JSON, and shuts down when stdin ends.
  */
 
 import { createInterface } from 'node:readline';
@@ -30,7 +30,8 @@ const report = (line: Report) => console.log(JSON.stringify(line));
 const logAt = (level: 'warn' | 'error') => (fields: object, text: string) =>
   report({ said: 'logged', level, text, fields });
 
-// The toolkit does not tell which duplicates it has received, so the client is observed.
+// The toolkit does not report which duplicates it has received, so this worker observes the events
+// of the Pub/Sub client.
 const { emit } = Subscription.prototype;
 Subscription.prototype.emit = function (this: Subscription, event: string, message: Message) {
   if (event === 'message' && message.attributes.copy)
