@@ -4,8 +4,9 @@ import { crashRows } from './rows/crashes.ts';
 import { testTable } from './table.ts';
 
 /**
- * Tests every cell of a store. Each crash starts a process, which takes seconds, so those rows run
- * in the pairwise cells and in a twelfth of the others, which `TEST_SEED` selects.
+ * Runs the behaviour tests in every configuration (`Cell`) of a store. The crash tests start
+ * processes, which takes seconds, so they run only in `pairwiseCells` and in a twelfth of the other
+ * configurations, which `TEST_SEED` selects.
  */
 export function testAllCellsOf(store: Cell['store']): void {
   const pairwise = pairwiseCells.map(titleOf);

@@ -5,9 +5,9 @@ import type { Project } from './project.ts';
 import type { Row } from './row.ts';
 
 /**
- * Expects no backlog and no problem that a row has not declared. The outbox and the delayed messages
- * belong to no subscription, so no row may leave any. This check costs more than most rows, so it
- * runs once for each cell.
+ * Expects that no test case (`Row`) has left a backlog or a problem without declaring it. The
+ * outbox and the delayed messages belong to no subscription, so they must always be empty. This
+ * check takes longer than most test cases, so it runs only once for each configuration.
  */
 export async function expectNoBacklog(
   project: Project,

@@ -1,6 +1,7 @@
 /**
- * The ways to consume messages. With `redis`, deduplication keys are in Redis and the database is
- * Firestore. With `separate` databases, the publisher has its own, of the other kind.
+ * The settings whose combinations the behaviour tests cover. With `redis`, deduplication keys are
+ * in Redis and everything else is in Firestore. With `separate` databases, the publisher uses
+ * Postgres if the consumer uses Firestore, and vice versa.
  */
 export const axes = {
   store: ['firestore', 'postgres', 'redis'],
@@ -11,7 +12,7 @@ export const axes = {
   databases: ['shared', 'separate'],
 } as const;
 
-/** One value of each axis: a column of the behaviour table. */
+/** One configuration in which the behaviour tests run: a value for each setting in `axes`. */
 export type Cell = { readonly [Axis in keyof typeof axes]: (typeof axes)[Axis][number] };
 
 export const allCells: readonly Cell[] = axes.store.flatMap((store) =>
@@ -33,7 +34,9 @@ export const allCells: readonly Cell[] = axes.store.flatMap((store) =>
   ),
 );
 
-/** Any two values of different axes occur together in one of these cells. */
+/**
+ * A small set of configurations in which every pair of values of two settings occurs at least once.
+ */
 export const pairwiseCells: readonly Cell[] = (
   [
     ['firestore', 'pull', 'plain', false, false, 'shared'],
@@ -56,8 +59,9 @@ export const pairwiseCells: readonly Cell[] = (
 }));
 
 /**
- * Every combination of the other axes once. `databases` alternates between neighbouring cells, and
- * an odd `seed` swaps its values, except in the pairwise cells.
+ * One configuration for each combination of the settings other than `databases`. The value of
+ * `databases` alternates from one configuration to the next. An odd `seed` flips that value, except
+ * for the configurations in `pairwiseCells`.
  */
 export function alternatingCells(seed: number): Cell[] {
   const twins = Map.groupBy(allCells, (cell) => titleOf({ ...cell, databases: 'shared' }));

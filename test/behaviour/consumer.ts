@@ -32,8 +32,8 @@ export type Call = {
 export type Handle = (call: Call) => unknown;
 
 /**
- * The name is also the default key. Messages of one `group` share a stream or an ordering key, if
- * the cell has them.
+ * A message to publish. `name` is also the default key. Messages of one `group` share a stream or
+ * an ordering key, if the configuration under test uses those.
  */
 type Draft = {
   readonly name: string;
@@ -53,7 +53,7 @@ type DeadLetter = {
   readonly error?: unknown;
 };
 
-/** The subscriptions of a row, and whether the row expects dead letters in each. */
+/** The subscriptions that a test case has created, and whether it expects dead letters in each. */
 export type Subscriptions = Map<string, { readonly hasDeadLetters: boolean }>;
 
 export type Consumer = Awaited<ReturnType<typeof createConsumer>>;
@@ -61,8 +61,8 @@ export type Consumer = Awaited<ReturnType<typeof createConsumer>>;
 const nameOf = ({ attributes }: Pick<Delivered, 'attributes'>): string => String(attributes.name);
 
 /**
- * Time passes only between turns of the event loop, so a busy machine cannot make a call that
- * returns at once exceed its timeout.
+ * Makes time pass only between turns of the event loop. A call that returns at once then cannot
+ * exceed its timeout, even on a busy machine.
  */
 function freezeTimeWithinTurns(): void {
   const read = Object.getPrototypeOf(performance).now.bind(performance);
@@ -76,11 +76,11 @@ function freezeTimeWithinTurns(): void {
 }
 
 /**
- * A new topic and subscription, with one interface for all cells.
+ * Creates a topic and a subscription, and returns test helpers that work in every configuration.
  *
- * Handling a message has an effect. In a transaction, that is a write made before the row's handler
- * runs, so it must be rolled back after a failure. Otherwise, it is recorded when the row's handler
- * succeeds in time.
+ * Each handled message leaves an "effect", which tests compare with their expectation. With a
+ * transaction, the effect is a database write made before the test's handler runs, so a failure
+ * must roll it back. Without one, the effect is recorded when the handler succeeds in time.
  */
 export async function createConsumer(project: Project, cell: Cell, created: Subscriptions) {
   const { ptk, publisher, store, emulator } = project;
@@ -133,8 +133,9 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
           serial: ++serial,
           name,
         });
-        // Waiting could exceed the timeout on a busy machine. The commit queues behind the write,
-        // and a lost write shows in the effects.
+        // With a handler timeout, the write is not awaited, because that could exceed the timeout
+        // on a busy machine. The commit still queues behind the write, and the test notices a lost
+        // write.
         if (hasTimeout) written.catch(() => {});
         else await written;
       }
@@ -184,15 +185,18 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     return found;
   }
 
-  /** Keeps only the order that the cell promises. */
+  /**
+   * Prepares message names for comparison, ignoring any order that this configuration does not
+   * guarantee.
+   */
   const comparable = (names: readonly string[]) =>
     cell.order === 'plain'
       ? names.toSorted()
       : Object.groupBy(names, (name) => groups.get(name) ?? 'main');
 
   /**
-   * The calls that had only this message. A batch that fails is split, and only such a call counts
-   * as an attempt.
+   * The handler calls that received this message alone. A batch that fails is split, and only a
+   * call with a single message counts as an attempt.
    */
   const runsOf = (name: string) =>
     calls.filter(({ names }) => names.length === 1 && names[0] === name);
@@ -201,7 +205,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     cell,
     ptk,
     emulator,
-    /** Also the name of the topic. */
+    /** The name of the subscription, which is also the name of its topic. */
     subscription,
     /** The stream of the messages that have no `group`. */
     stream: streamOf('main'),
@@ -223,7 +227,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
      */
     hang: () => released.promise,
     release: () => released.resolve(),
-    /** Makes one more effect in the transaction of a call. */
+    /** Writes one more record, called `name`, in the transaction of a handler call. */
     write: ({ context }: Call, name: string) =>
       store.write(ptk, context.transaction, subscription, { serial: ++serial, name }),
     /** A handler that succeeds, but whose transaction cannot commit. */
@@ -234,8 +238,8 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     roundTrip: () => topic.getMetadata(),
 
     /**
-     * Waits for calls of the handler. Unlike `settled`, it does not look for stored work, so the
-     * worker must find that by itself.
+     * Waits for `count` handler calls. Unlike `settled`, this does not trigger the work that is
+     * stored in the database, so the worker must find that work by itself.
      */
     untilCalls: (count: number) =>
       expect
@@ -247,8 +251,8 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
         : worker.retryNow(subscription, key),
 
     /**
-     * Starts a worker process, publishes the drafts, and kills the process once `count` messages
-     * are in its handler. Then lets its leases expire.
+     * Starts a worker process, publishes the messages, and kills the process once `count` messages
+     * are in its handler. Then lets the worker's leases expire.
      * @returns the names of the messages whose handler had started
      */
     async crash(
@@ -258,7 +262,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     ) {
       // A lease lasts at least as long as the ack deadline.
       await ptk.pubsub.subscription(subscription).setMetadata({ ackDeadlineSeconds: 60 });
-      // The worker's clock stands still, at the time by which nacked messages have been
+      // The worker's clock is frozen this far ahead: at the time by which nacked messages have been
       // redelivered.
       const backOffMs = 10_000;
       const worker = await startHangingWorker({
@@ -282,7 +286,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
       return worker.started;
     },
 
-    /** Subscribes or receives until the test ends. */
+    /** Starts consuming, by pull or by push, until the test ends. */
     async start(
       handle: Handle = () => {},
       options: Options = {},
@@ -296,7 +300,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
       return subscribed;
     },
 
-    /** A new connection, which stands for another process. */
+    /** Calls `connect` again, to simulate another process. */
     async newWorker(options?: ConnectOptions, poolSize?: number) {
       const worker = await project.newConnection(options, poolSize);
       onTestFinished(() => worker.close());
@@ -314,8 +318,8 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
     },
 
     /**
-     * Finishes the work that is due, and then checks the effects, their order, the dead letters'
-     * reasons, and that every message is acked.
+     * Finishes the work that is due. Then checks which messages were handled and in what order, the
+     * reasons of the dead letters, and that every message is acked.
      */
     async expectResult(
       effects: readonly string[],

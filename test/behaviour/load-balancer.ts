@@ -5,10 +5,10 @@ import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import { onTestFinished } from 'vitest';
 
-/** The async context of an application. During a push, it is `request NAME`. */
+/** Simulates an application's own async context. During a push, its value is `request NAME`. */
 export const caller = new AsyncLocalStorage<string>();
 
-/** Gets a request whose body is already parsed, as in Express. */
+/** Handles a push request whose body is already parsed, as in Express. */
 export type Receiver = {
   listener(request: IncomingMessage & { body: unknown }, response: ServerResponse): unknown;
 };

@@ -4,8 +4,8 @@ import { rows, rowsOf } from './rows.ts';
 import { testTable } from './table.ts';
 
 /**
- * Tests the quick rows in the pairwise cells of a store. Each store has its own test file, so that
- * the stores run in parallel.
+ * Runs the fast behaviour tests in those `pairwiseCells` configurations that use this store. Each
+ * store has its own test file, so that the stores run in parallel.
  */
 export function testPairwiseCellsOf(store: Cell['store']): void {
   for (const cell of pairwiseCells.filter((one) => one.store === store))
@@ -13,8 +13,9 @@ export function testPairwiseCellsOf(store: Cell['store']): void {
 }
 
 /**
- * The cells of Firestore and Redis that have a transaction or a batch, but no stream. They cost
- * twice as much as the cells of Postgres, and each of their values also occurs in another cell.
+ * The configurations that take turns, instead of each running every test: Firestore or Redis, with
+ * a transaction or a batch, but no stream. They take twice as long as those with Postgres, and each
+ * of their settings also occurs in another configuration.
  */
 const rotatingCells = pairwiseCells.filter(
   ({ store, order, transaction, batch }) =>
@@ -22,8 +23,8 @@ const rotatingCells = pairwiseCells.filter(
 );
 
 /**
- * The cells in which `npm test` runs a row. A row that applies to every cell runs in only one of
- * the rotating cells, and a search adds the others.
+ * The configurations in which `npm test` runs a test case. A test case that applies everywhere runs
+ * in only one of `rotatingCells`; `npm run test:search` adds the others.
  */
 export function quickCellsOf(row: Row): Cell[] {
   if (row.tier) return [];
@@ -33,9 +34,10 @@ export function quickCellsOf(row: Row): Cell[] {
 }
 
 /**
- * The tier in which a slow row runs in a cell, if any. The row runs in one pairwise cell in its own
- * tier. The release tier repeats the row in a cell of the other database, unless the row has a
- * `usualStore`. Cells with keys in Redis count as Firestore, which holds their other records.
+ * The test tier (`long` or `release`) in which a slow test case runs in this configuration, if any.
+ * The test case runs in one of `pairwiseCells` in its own tier. The release tier repeats it on the
+ * other database, unless it sets `usualStore`. Configurations with keys in Redis count as
+ * Firestore, which holds their other records.
  */
 function tierOfRun(row: Row, cell: Cell): Row['tier'] {
   const index = rows.indexOf(row);

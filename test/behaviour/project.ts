@@ -9,7 +9,10 @@ import { openStore } from './stores.ts';
 
 export type Project = Awaited<ReturnType<typeof openProject>>;
 
-/** What the tests of one cell share: an emulator in manual time, the stores and the connections. */
+/**
+ * Opens what the tests of one configuration share: an emulator on a manual clock, the stores and
+ * the toolkit instances.
+ */
 export async function openProject(cell: Cell) {
   const projectId = newProjectId();
   const emulator = await startEmulator({ time: manualTime() });
@@ -17,7 +20,8 @@ export async function openProject(cell: Cell) {
   const logLines: { text: string; fields: object }[] = [];
   const metrics: Record<string, unknown>[] = [];
   const queues = [`projects/${projectId}/locations/local/queues/ptk`];
-  // `status` reports a missing queue, and a connection creates its queue only at the first use.
+  // Creates the Cloud Tasks queue in advance. The status check would report a missing queue, and
+  // the toolkit creates the queue only on first use.
   const tasks = cloudTaskQueues({
     projectId,
     emulatorHost: emulator.env.CLOUD_TASKS_EMULATOR_HOST,
@@ -60,13 +64,18 @@ export async function openProject(cell: Cell) {
     emulator,
     store,
     ptk,
-    /** With a shared database, this is `ptk`. */
+    /**
+     * The toolkit instance that publishes. If publisher and consumer share a database, it is `ptk`.
+     */
     publisher,
     logLines,
     metrics,
     queues,
     newConnection,
-    /** The backlog and the problems in the databases of the consumer and the publisher. Dead-letter topics are not checked, because they keep the copies of all rows. */
+    /**
+     * The backlog and the problems in the databases of the consumer and the publisher. Dead-letter
+     * topics are not checked, because they keep the dead letters of all test cases.
+     */
     leftovers: async () =>
       (await Promise.all(readers.map(({ read }) => read({ hasPubsub: false })))).flat(),
     /** The messages that a subscription has not acked. */

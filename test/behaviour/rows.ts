@@ -14,7 +14,8 @@ import { timeoutRows } from './rows/timeouts.ts';
 import { transactionRows } from './rows/transactions.ts';
 
 /**
- * The behaviour table. A row uses only the public API, and expects the same result in every cell.
+ * All behaviour test cases. Each uses only the public API, and expects the same result in every
+ * configuration (store, pull or push, ordering, and so on).
  */
 export const rows: readonly Row[] = [
   ...deliveryRows,

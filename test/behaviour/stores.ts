@@ -8,7 +8,9 @@ import { connectedRedis } from '../support/databases/redis-client.ts';
 import type { Cell } from './cells.ts';
 import { inManualTime } from './redis-time.ts';
 
-/** A write of the application. `serial` gives the order of the writes. */
+/**
+ * A record that a handler writes to the application's database. `serial` gives the order of writes.
+ */
 export type Effect = { readonly serial: number; readonly name: string };
 
 /**
@@ -16,7 +18,7 @@ export type Effect = { readonly serial: number; readonly name: string };
  * database.
  */
 export type Store = {
-  /** With `poolSize`, Postgres gets a separate pool. */
+  /** The options for `connect`. If `poolSize` is given, Postgres gets a new pool of that size. */
   options(poolSize?: number): ConnectOptions;
   /** How another process reaches the store. */
   readonly address: {
@@ -40,7 +42,7 @@ const firestore: Store = {
   address: {},
   writeInvalid: async (ptk, transaction) =>
     (transaction as Transaction).update(ptk.firestore.doc('orders/missing'), { paid: true }),
-  // The delay ends when the test advances the time.
+  // The injected delay of the commit ends when the test advances the clock.
   stallCommit: async ({ faults }) =>
     faults.add({ kind: 'slow-call', rpc: 'Firestore.Commit', delayMs: 1_000 }),
   write: async (ptk, transaction, subscription, effect) =>
@@ -84,7 +86,8 @@ export const openStore: Record<Cell['store'], (projectId: string, time: Time) =>
       create table ${schema}.deferred (id integer unique deferrable initially deferred);
       create table ${schema}.effects (subscription text, serial integer, name text)`);
     return {
-      // Only the writes use the transaction, so all stores share one type of connection.
+      // The cast is safe: only the write helpers depend on the transaction's type, which differs by
+      // store.
       options: (poolSize) => ({
         database: postgres(poolSize ? newPool(poolSize) : pool, { schema }) as never,
       }),

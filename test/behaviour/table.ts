@@ -8,8 +8,8 @@ import type { Row } from './row.ts';
 import { rowsOf } from './rows.ts';
 
 /**
- * Store timeouts follow the real clock. They are all longer than this, and must not expire on a
- * busy machine.
+ * The toolkit's store timeouts run on the real clock, and are all longer than this. Such timers
+ * must not expire on a busy machine.
  */
 const shortestTimeoutMs = 6_000;
 
@@ -20,8 +20,8 @@ const serversOf = ({ store, databases }: Cell) => [
 ];
 
 /**
- * Defines a test for each row in each of the cells. Select some with `-t`, for example
- * `-t 'postgres push .* duplicate'`.
+ * Defines a test for each test case (`Row`) in each configuration (`Cell`). Select some with `-t`,
+ * for example `-t 'postgres push .* duplicate'`.
  */
 export function testTable(
   cells: readonly Cell[],

@@ -27,7 +27,7 @@ type Connection = {
 export type Connect = (system: System, request: Process['request']) => Connection;
 
 export type TestDatabase = {
-  /** What selects this database in `connect`, and in a function. */
+  /** The settings that select this database: for `connect`, and for a deployed function. */
   readonly options: object;
   readonly variables: Record<string, string>;
   /** Removes all records. */
@@ -83,7 +83,10 @@ export async function openPostgres(): Promise<TestDatabase> {
   };
 }
 
-/** Makes each round trip a request on the timeline, including BEGIN and COMMIT. */
+/**
+ * Wraps the Postgres driver so that the test's scheduler runs its round trips one at a time,
+ * including BEGIN and COMMIT.
+ */
 function serialDriver(
   real: Driver<PoolClient>,
   { clock }: System,
@@ -100,7 +103,9 @@ function serialDriver(
       try {
         return await request(() => real.query(statement));
       } catch (error) {
-        // The holder of a lock cannot continue during a request, so every lock wait times out.
+        // Requests run one at a time, so a lock's holder cannot continue while another request
+        // waits for the lock. Every lock wait therefore times out, and takes that long on the
+        // test's clock.
         if (sqlStateOf(error) === sqlState.lockNotAvailable) await pause(clock, lockTimeoutMs);
         throw error;
       }

@@ -9,8 +9,8 @@ export type Action = (toolkit: Awaited<ReturnType<typeof connectTo>>) => Promise
 const longestActionSeconds = 60;
 
 /**
- * A publisher or operator that shares the workers' database. Its store calls are not recorded. The
- * schema of its topic accepts only the body `x`.
+ * Simulates another program, a publisher or an operator's tool, that shares the workers' database.
+ * Its store calls are not recorded. The schema of its topic accepts only the body `x`.
  */
 export function createProgram(
   database: TestDatabase,
@@ -40,7 +40,10 @@ export function createProgram(
   };
 
   return {
-    /** Lets whole seconds pass until the action has ended. @returns what it has published */
+    /**
+     * Runs the action, and advances the clock in whole seconds until the action has ended.
+     * @returns the messages that the action has published
+     */
     async run(action: Action): Promise<readonly OutgoingMessage[]> {
       const before = topic.length;
       const { clock, request, kill } = time.newProcess();

@@ -6,7 +6,7 @@ import { burst, deliver, fail, once, type Step, sweep, wait } from './steps.ts';
 import { startMs } from './timeline.ts';
 import type { Mode } from './worker.ts';
 
-/** Times are seconds from the start of the scenario. */
+/** Describes a publisher's sequence counter. Times are seconds from the start of the scenario. */
 type Counter = Partial<Pick<StreamSource, 'origin' | 'retentionDays' | 'restoredAtMs'>> & {
   readonly stream?: string;
   readonly isDelayed?: boolean;
@@ -17,7 +17,10 @@ type Counter = Partial<Pick<StreamSource, 'origin' | 'retentionDays' | 'restored
   readonly restoredTo?: number;
 };
 
-/** Delivers the messages of a publisher that has its own database. Their names start with `prefix`. */
+/**
+ * Delivers the messages of a publisher that has its own database. The names of these messages start
+ * with `prefix`.
+ */
 function publisher(prefix: string, counter: Counter = {}) {
   const {
     stream = 's',
@@ -90,7 +93,10 @@ const second = publisher('second', { origin: 'database2', createdAt: 2 });
 const earlier = (days: number) => publisher('m', { createdAt: -days * day });
 const renamed = publisher('renamed', { stream: 's@orders', retentionDays: 8 });
 
-/** Early messages are parked at once, and the first periodic sweep finds their gap timed out. */
+/**
+ * With these options, a message that arrives out of order is stored at once, and the wait for the
+ * missing message has timed out by the first periodic check (the sweep).
+ */
 const options = { fifo: { holdMs: 0, sweepAfterMs: 10_000, gapTimeoutMs: 20_000 } };
 const nextSweep = [wait(65), sweep];
 const parking = (...scenarios: Scenario[]) => scenarios.map((each) => ({ options, ...each }));

@@ -5,9 +5,10 @@ import { modes, type Scenario, scenariosOf } from './scenarios.ts';
 import { openStage } from './stage.ts';
 import type { Mode } from './worker.ts';
 
-// In a recording, `@5s` is an instant, and A and B are workers. An indented line is a call of the
-// store, with its eventual result after `->`. `~s` is the cursor's key, and `#1` stands for a hash.
-// A record with `run` has a run id.
+// How to read the recorded files: `@5s` is a point in time, and A and B are workers. An indented
+// line is a store call, with its eventual result after `->`. `~s` is the key of the record with the
+// consumer's position in the stream, and `#1` stands for a hash. `run` marks a record that has a
+// run id.
 
 let firestore: TestDatabase;
 let postgres: TestDatabase;

@@ -9,19 +9,25 @@ import { format, type Transcript } from './transcript.ts';
 export type CommitFault = {
   /** The commit is sent once this has resolved. */
   readonly before?: () => Promise<void>;
-  /** A transaction is rolled back, and reports that another transaction has won. */
+  /** If set, the transaction is rolled back, and reports a conflict with another transaction. */
   readonly isContended?: boolean;
   readonly losesResponse?: boolean;
 };
 
 type Method = (...args: unknown[]) => unknown;
 
-/** The registry, startup checks and the deletion of expired rows are not part of a message's path. */
+/**
+ * Store calls that are not recorded, because they are not part of handling a message: service
+ * registration, startup checks and the deletion of expired rows.
+ */
 const unrecorded = /^(services|expire|waitForConnection|checkSchema|handlerSlots)$/;
 const returnsPort = /^(transactionsFor|cursors\.beside)$/;
 const returnsList = /^(cursors\.due|streams\.due(Streams|Counters))$/;
 const changesStep = /^step\.(mark|keep|discard)$/;
-/** These calls cannot wait for a turn. They are recorded only if they return a promise. */
+/**
+ * These store calls may be synchronous, so the test's scheduler cannot delay them. They are
+ * recorded only if they return a promise.
+ */
 const mayBeSynchronous =
   /\b(isStale|isBusy|afterCommit|writeCount|callsIn|guessCounter|searchFromMs|nowMs|leaseMs|(append|set|payloads)Within)$/;
 const writesResult = /^(records|cursors)\b.*\.put$/;
@@ -44,9 +50,10 @@ function formatArguments(path: string, args: readonly unknown[]): string {
 }
 
 /**
- * Records each asynchronous call of a store. A call starts in its own turn and returns in another,
- * even if the store sends several calls in one request.
- * @param takeFault is asked before each write of a dedup record or cursor, and before each commit
+ * Records each asynchronous call of a store. The start and the return of each call are separate
+ * events for the test's scheduler, even if the store sends several calls in one request.
+ * @param takeFault returns the fault to inject, if any. It is called before each write of a dedup
+ * record or stream position, and before each commit
  */
 export function recordingStore(
   store: Store<unknown>,
@@ -131,7 +138,8 @@ export function recordingStore(
       return wrap(Object(method(...args)), path.includes('.') ? `${path}${format(args[0])}.` : '');
     const text = `${path} ${formatArguments(path, args)}`.trim();
     if (changesStep.test(path) || path.includes('watch')) {
-      // The changes of a step share a label, because their order matters.
+      // Recorded calls are sorted by label. The `step.*` calls all get one label, so that they keep
+      // their original order, which matters.
       atEndOfTurn(changesStep.test(path) ? 'step' : text, () => addCall(text));
       return method(...args);
     }
@@ -141,7 +149,8 @@ export function recordingStore(
       result.catch(() => {});
       return requested(text, () => result);
     }
-    // A new worker's search for waiting streams is not part of a message's path, and finds nothing here.
+    // A new worker's search for waiting streams is not recorded. It is not part of handling a
+    // message, and would find nothing here.
     if (path === 'cursors.due' && args[1] === endOfTimeMs) return [];
     if (returnsList.test(path)) return listed(text, () => method(...args));
     const send = path.endsWith('.transact') ? transact : writesResult.test(path) && put;

@@ -19,7 +19,7 @@ export type Setup = Settings & {
   readonly hasOrderingKey?: boolean;
   /** What each handler call sends in its transaction. */
   readonly sends?: readonly SentMessage[];
-  /** What another program has done before worker A starts. */
+  /** What another program that shares the database does before the first worker starts. */
   readonly history?: Action;
 };
 
@@ -35,7 +35,10 @@ const deadLetterPolicy = { deadLetterTopic: 'projects/shop/topics/dead', maxDeli
 
 const keysByHash = new Map(['m1', 'm2', 'm3', 'm4'].map((key) => [hash(key), key]));
 
-/** Orders the calls of a burst by key instead of by hash, so that `m1` is in the first batch. */
+/**
+ * Replaces the hashes in a label with their keys. Concurrent calls are sorted by label, so this
+ * puts the message `m1` in the first batch.
+ */
 const withKeys = (label: string) => label.replace(/[\w-]{32,}/g, (id) => keysByHash.get(id) ?? id);
 
 const metadataOf = ({ transport }: Mode, { hasDeadLetterPolicy, hasOrderingKey }: Setup) => ({
@@ -169,7 +172,8 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
     const settle = (isAck: boolean, status = '') => {
       transcript.count(isAck ? 'acks' : 'nacks');
       const verdict = `${name} ${isAck ? 'ACK' : 'NACK'} ${label} ${status}`.trim();
-      // A verdict does not wait for its own turn, so no pending response can overtake the verdict.
+      // Records an ack or nack at the end of the current event, so that no pending store response
+      // can appear before it.
       const add = (text: string) => time.atEndOfTurn(verdict, () => transcript.add(text));
       add(verdict);
       if (isAck) return;
@@ -221,7 +225,9 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
       send(number, change);
       await time.advance(1_000);
     },
-    /** Delivers the message `mN` as the other program has published it, and lets one second pass. */
+    /**
+     * Delivers the message `mN` that an earlier `runProgram` published, and lets one second pass.
+     */
     async deliverPublished(number: number) {
       deliver(program.published(`m${number}`), 1);
       await time.advance(1_000);
@@ -241,7 +247,10 @@ export async function openStage(database: TestDatabase, mode: Mode, setup: Setup
       transcript.add('the workers die');
       for (const kill of kills) await kill();
     },
-    /** The scheduled request of a receiver or a function. A worker that pulls has its own timer. */
+    /**
+     * Sends the scheduled request that makes a push receiver or a function look for stuck messages.
+     * A worker that pulls uses its own timer for that.
+     */
     async sweep() {
       if (newest.endpoint) transcript.add(`${newest.name} SWEEP`);
       await Promise.all([newest.endpoint?.sweep(), time.advance(1_000)]);

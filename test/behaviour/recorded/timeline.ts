@@ -9,10 +9,12 @@ export type Timeline = ReturnType<typeof createTimeline>;
 export type Process = ReturnType<Timeline['newProcess']>;
 
 /**
- * Manual time in which timers and requests run strictly one after another. A request to a real
- * server takes no time, and the next event waits for its response, so load cannot change the order.
- * A turn is one event and all of its microtasks. Whatever a turn starts is ordered by label, so the
- * number of `await`s on a path cannot change the order either. Equal labels keep their order.
+ * A scheduler on a manual clock, which runs timers and requests strictly one after another. A
+ * request to a real server takes no time on that clock, and the next event waits for its response,
+ * so machine load cannot change the order.
+ *
+ * A "turn" is one event and all of its microtasks. Whatever a turn starts is sorted by label, so
+ * the number of `await`s in the code cannot change the order either. Equal labels keep their order.
  */
 export function createTimeline() {
   const events = timerHeap<() => unknown>();
@@ -66,7 +68,10 @@ export function createTimeline() {
       };
       return {
         clock,
-        /** Resolves in a turn in which nothing else continues. */
+        /**
+         * Resolves as a separate event of the scheduler, so that no other waiting code resumes with
+         * it.
+         */
         ownTurn: (label: string) =>
           new Promise<void>((resolve) => void after(0, () => isAlive && resolve(), label)),
         request: <T>(send: () => T | PromiseLike<T>) =>

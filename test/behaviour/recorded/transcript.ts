@@ -27,7 +27,10 @@ function formatObject(value: Record<string, unknown>): string {
   return `{${fields.join(' ')}}`;
 }
 
-/** A value without its versions and run ids. Instants count from the start of the scenario. */
+/**
+ * Formats a value for a recording, without versions and run ids. Times are shown relative to the
+ * start of the scenario.
+ */
 export function format(value: unknown): string {
   if (value === undefined || value === null) return 'none';
   if (Array.isArray(value)) return `[${value.map(format).join(' ')}]`;
@@ -36,7 +39,9 @@ export function format(value: unknown): string {
   return String(value);
 }
 
-/** Puts a call that is repeated at later instants, with the same result, on one line. */
+/**
+ * Collapses a poll, which is the same call with the same result at several times, into one line.
+ */
 const foldPolls = (text: string): string =>
   text.replace(/^(.+)((?:\n@\S+\n\1$)+)/gm, (_, line: string, repeats: string) => {
     const instants = repeats.match(/^@\S+/gm) ?? [];
@@ -61,7 +66,8 @@ export function createTranscript(time: Timeline) {
       const line = { text };
       lines.push(line);
       return (more: string) => {
-        // Shows whether a verdict has waited for this call.
+        // Finds an ack or nack that was recorded while this call was pending. The line then shows
+        // that the ack or nack did not wait for the call.
         const verdict = lines
           .slice(lines.indexOf(line))
           .findLast(({ text }) => /^. N?ACK/.test(text));

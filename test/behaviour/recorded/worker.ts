@@ -17,8 +17,9 @@ import type { TestDatabase } from './databases.ts';
 
 export type Mode = {
   /**
-   * `function` is the deployed `fifo` function with a stream, and `dedup` without. `low-level` is
-   * `startPull` around `createInboxFifo` with a stream, and around `createInbox` without.
+   * How the worker consumes messages. `function` is the deployed `fifo` function if the scenario
+   * has a stream, and the `dedup` function otherwise. `low-level` is `startPull` around
+   * `createInboxFifo` if the scenario has a stream, and around `createInbox` otherwise.
    */
   readonly transport: 'pull' | 'push' | 'function' | 'low-level';
   readonly handler: 'plain' | 'transaction' | 'batch' | 'batch-transaction';
@@ -27,7 +28,10 @@ export type Mode = {
 
 export type Settings = {
   readonly options?: SubscribeOptions;
-  /** The counterpart of `options` for functions, which otherwise skip a scenario with options. */
+  /**
+   * The environment variables that give a deployed function the same settings as `options`. A
+   * scenario that has `options` but no variables is skipped for functions.
+   */
   readonly variables?: Record<string, string>;
   /** Sets `onPoison` to divert to the topic `lane`. */
   readonly diverts?: boolean;
@@ -69,7 +73,10 @@ async function startInbox(
   startPull({ subscription, handle: layer(handler), deadLetters, system, log });
 }
 
-/** Starts the real runtime on the subscription `orders`, as a program or a function does. */
+/**
+ * Starts the real toolkit code on the subscription `orders`, as an application or a deployed
+ * function does.
+ */
 export async function startWorker(
   mode: Mode,
   { options, variables, diverts }: Settings,

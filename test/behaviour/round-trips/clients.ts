@@ -4,12 +4,15 @@ import { onTestFinished, vi } from 'vitest';
 import { statementIn } from '../../support/databases/pg-calls.ts';
 import type { Gate } from './gate.ts';
 
-/** Sent once for each connection, or once a second, and never for each message. */
+/**
+ * Statements that are not counted. They are sent once for each connection, or once a second, and
+ * never for each message.
+ */
 const upkeep = /^DISCARD PLANS$|WHERE pg_backend_pid\(\) = \$1$|^LISTEN /;
 const sqlSteps =
   /\b(BEGIN|COMMIT|ROLLBACK|pg_notify|pg_current_xact_id\w*|txid_current\w*)\b|\b(INSERT INTO|UPDATE|DELETE FROM|FROM|JOIN) "\w+"\.(\w+)/g;
 
-/** What a round trip does to which tables. */
+/** Summarizes SQL text as its operations and the tables that they touch. */
 function nameOfSql(text: string): string {
   const steps = [...text.matchAll(sqlSteps)].map(([, word, verb = '', table]) => {
     const action = verb === 'FROM' || verb === 'JOIN' ? 'read' : verb.split(' ')[0]?.toLowerCase();
@@ -18,7 +21,10 @@ function nameOfSql(text: string): string {
   return [...new Set(steps)].join(', ') || text.replace(/\s+/g, ' ').slice(0, 40);
 }
 
-/** Until the test ends, every query of every `pg` client passes the gate. */
+/**
+ * Until the test ends, routes every query of every `pg` client through `gate`, which holds back
+ * responses to count round trips.
+ */
 export function gatePostgres(gate: Gate): void {
   const prepared = new Map<string, string>();
   const withStatements = (script: string) =>
@@ -50,7 +56,8 @@ export function gatePostgres(gate: Gate): void {
   }
 
   function awaitedConnect(this: pg.Client, callback?: (error?: unknown) => void) {
-    // A notification arrives at any moment, and makes watchers read their table.
+    // Drops Postgres notifications. They arrive at unpredictable times and cause extra reads, which
+    // would disturb the count.
     const emit = this.emit.bind(this);
     this.emit = (event, ...details) => event !== 'notification' && emit(event, ...details);
     const connected: Promise<unknown> = Reflect.apply(connect, this, []);
@@ -63,16 +70,19 @@ export function gatePostgres(gate: Gate): void {
 }
 
 const collections = /(?:documents\/|[^\w-])(?:ptk-|(?=effects))([a-z]+(?:-[a-z]+)*)\//g;
-/** The field `collection_id` of a query: its tag, its length and its value. */
+/** Matches the field `collection_id` in a protobuf-encoded query: its tag, length and value. */
 const queried = new RegExp(`${String.fromCharCode(0x12)}.ptk-([a-z]+)(?![\\w-]*/)`, 'gs');
 
-/** An RPC, and the collections that its request names. */
+/** Summarizes a Firestore request as its RPC name and the collections that it mentions. */
 function nameOfRpc(rpc: string, request: string): string {
   const names = [...request.matchAll(rpc.includes('Query') ? queried : collections)];
   return `${rpc} ${[...new Set(names.map(([, name]) => name))].sort().join(', ')}`.trim();
 }
 
-/** Until the test ends, every RPC of Firestore passes the gate, except the stream of a listener. */
+/**
+ * Until the test ends, routes every Firestore RPC except a listener's stream through `gate`, which
+ * holds back responses to count round trips.
+ */
 export function gateFirestore(gate: Gate): void {
   const { createCall } = Channel.prototype;
   const spy = vi.spyOn(Channel.prototype, 'createCall');

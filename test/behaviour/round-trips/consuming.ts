@@ -13,7 +13,9 @@ export interface Consuming {
   readonly numbering?: ConnectOptions['numbering'];
   readonly transaction?: boolean;
   readonly batchSize?: number;
-  /** Counts from one handler call to the next, in the middle of a backlog. */
+  /**
+   * If set, round trips are counted from one handler call to the next, in the middle of a backlog.
+   */
   readonly hasBacklog?: boolean;
   readonly poolSize?: number;
 }
@@ -22,15 +24,24 @@ interface Message {
   readonly attributes: Readonly<Record<string, string>>;
 }
 
-/** Delivers messages together. @returns the lines that the gate has recorded until their acks */
+/**
+ * Delivers messages together.
+ * @returns the round trips that were recorded until all of them were acked
+ */
 type Deliver = (messages: readonly Message[]) => Promise<string[]>;
 
 const handlerMark = '(handler)';
-/** The first deliveries also open connections, and create the stream's cursor. */
+/**
+ * The first deliveries also open connections and create the record of the stream's position, so
+ * they are not representative.
+ */
 const deliveries = 3;
 const backlogSize = 6;
 
-/** Messages as a publisher sends them. That publisher is closed, so it adds no round trips. */
+/**
+ * Returns messages as a real publisher sends them. That publisher is closed afterwards, so it adds
+ * no round trips.
+ */
 async function published(stage: Stage, { isOrdered, numbering }: Consuming, count: number) {
   const ptk = await stage.connect(numbering && { numbering });
   const [topic] = await ptk.pubsub.createTopic('source');
@@ -130,7 +141,10 @@ async function route(stage: Stage): Promise<Deliver> {
   });
 }
 
-/** The steps of one message, or of one batch, in a consumer that is warm. */
+/**
+ * Records the database round trips for one message, or one batch, in a consumer that has already
+ * handled others.
+ */
 export const consuming = (path: Consuming) => async (stage: Stage) => {
   stopLongTimers(stage.gate);
   const size = path.hasBacklog ? backlogSize : (path.batchSize ?? 1);

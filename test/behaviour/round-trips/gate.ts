@@ -13,21 +13,28 @@ export interface Call {
 
 export interface Gate {
   hold(call: Call): void;
-  /** Work that delays the next round without being a round trip, such as opening a connection. */
+  /**
+   * Makes the gate wait for `work` before it releases more responses, without counting a round
+   * trip. An example is opening a connection.
+   */
   waitFor(work: Promise<unknown>): void;
   /** Adds a line between the round trips. */
   mark(text: string): void;
   /**
-   * Runs `start`, and releases responses in rounds until `isDone` and no call is left.
-   * @returns the marks, and a line for each round. Concurrent calls share a line
+   * Runs `start`, and repeatedly releases all pending responses, until `isDone` and no call is
+   * left.
+   * @returns a line for each release, which lists its concurrent calls, and the lines from `mark`
    */
   record(start: () => Promise<unknown>, isDone?: () => boolean): Promise<string[]>;
 }
 
-/** The caller has its result. */
+/** The line that marks the point at which the measured call has returned to its caller. */
 export const resolvedMark = '(resolved)';
 
-/** More turns of the event loop than the toolkit ever lets pass before it sends a call. */
+/**
+ * After this many event-loop turns without a database call, no more calls are expected. The toolkit
+ * never waits this long before it sends one.
+ */
 const quietTurns = 20;
 const { after } = system.clock;
 
@@ -35,10 +42,16 @@ async function turns(): Promise<void> {
   for (let turn = 0; turn < quietTurns; turn++) await nextTurn();
 }
 
-/** Timers of one length fire in order, so this follows every timer with which a client yields. */
+/**
+ * Resolves after all pending 1 ms timers, which clients use to yield. That works because timers of
+ * the same length fire in order.
+ */
 const afterShortestTimers = () => new Promise<void>((resolve) => void after(1, resolve));
 
-/** Counts sequential round trips without a clock: one round releases every pending response. */
+/**
+ * Counts sequential database round trips without a clock. The gate holds back every response, and
+ * then releases all pending ones together, which counts as one round trip.
+ */
 export function createGate(): Gate {
   const held: Call[] = [];
   const pending = new Set<Promise<unknown>>();

@@ -5,7 +5,10 @@ import { stopAllTimers } from './timers.ts';
 
 type Publish = (ptk: Toolkit, key: string, stage: Stage) => Promise<unknown>;
 
-/** The steps of the third call, because the first also opens connections and creates the stream. */
+/**
+ * Publishes three times, and returns the database round trips of the third call. The first call
+ * also opens connections and creates the stream.
+ */
 export const publishing = (publish: Publish) => async (stage: Stage) => {
   stopAllTimers();
   const ptk = await stage.connect();
@@ -19,7 +22,10 @@ export const publishing = (publish: Publish) => async (stage: Stage) => {
   return lines;
 };
 
-/** `ptk.transaction` with one message and one statement of the user's. */
+/**
+ * Measures a `ptk.transaction` that publishes one message and makes one application write. `first`
+ * says which of the two comes first.
+ */
 export const inTransaction = (first: 'statement' | 'publish', stream?: string) =>
   publishing((ptk, key, stage) =>
     ptk.transaction(async (transaction) => {

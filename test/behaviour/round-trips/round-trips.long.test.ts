@@ -6,8 +6,9 @@ import { createGate, resolvedMark } from './gate.ts';
 import { inTransaction, publishing } from './publishing.ts';
 import { openStage, type Stage } from './stage.ts';
 
-// Compares the sequential round trips of each path with the files in `expected/`. After an intended
-// change, run `npx vitest run test/behaviour/round-trips -u` and review the difference.
+// Compares the sequential database round trips of each way to publish or consume with the files in
+// `expected/`. After an intended change, run `npx vitest run test/behaviour/round-trips -u` and
+// review the difference.
 
 const ordered = { isOrdered: true };
 const hot = { ...ordered, hasBacklog: true };
@@ -36,20 +37,27 @@ const paths: Readonly<Record<string, (stage: Stage) => Promise<string[]>>> = {
   'ptk.transaction, publish first': inTransaction('publish'),
   'ptk.transaction in a stream, statement first': inTransaction('statement', 's'),
   'ptk.transaction in a stream, publish first': inTransaction('publish', 's'),
-  // Each message is due in another hour, so none shares the task of an earlier message.
+  // Each message is due in a different hour, so that it cannot share the Cloud Tasks task of an
+  // earlier message.
   'delayed publish': publishing((ptk, key) =>
     ptk.publish('orders', { key, json: {}, delayMs: Number(key.slice(1)) * 3_600_000 }),
   ),
 };
 
-/** A pool of two has one connection for handlers, so the next message always waits for it. */
+/**
+ * With a pool of two, handlers may use only one connection, so the next message always waits for
+ * that connection.
+ */
 const busyWorker = consuming({ transaction, hasBacklog: true, poolSize: 2 });
 const pathsOn = {
   firestore: paths,
   postgres: { ...paths, 'transaction, busy worker': busyWorker },
 };
 
-/** The count, and then each step. Calls after `(resolved)` keep no caller waiting. */
+/**
+ * Formats a result as the number of round trips, followed by a line for each. Those after
+ * `(resolved)` are not counted, because the caller does not wait for them.
+ */
 function rowOf(name: string, lines: readonly string[]): string {
   const awaited = lines.includes(resolvedMark)
     ? lines.slice(0, lines.indexOf(resolvedMark))

@@ -15,15 +15,15 @@ import type { Gate } from './gate.ts';
 
 export type DatabaseName = 'postgres' | 'firestore';
 
-/** An empty project for one path. */
+/** An empty project, in which the round trips of one way to publish or consume are measured. */
 export interface Stage {
   readonly gate: Gate;
   readonly emulator: Emulator;
   readonly projectId: string;
-  /** The variables that lead a function to this project and its database. */
+  /** The environment variables that point a deployed function at this project and its database. */
   readonly environment: Readonly<Record<string, string>>;
   connect(options?: ConnectOptions, poolSize?: number): Promise<Toolkit>;
-  /** The one statement of the user's in a transaction. */
+  /** Writes one record of application data in the given transaction. */
   write(ptk: Toolkit, transaction: unknown): Promise<unknown>;
   onClose(close: () => unknown): void;
   close(): Promise<void>;
@@ -31,7 +31,8 @@ export interface Stage {
 
 export async function openStage(database: DatabaseName, gate: Gate): Promise<Stage> {
   const projectId = newProjectId();
-  // A function on Postgres has the real clock, and must not take a stream as older than its subscription.
+  // The emulator's clock is an hour ahead. A function on Postgres uses the real clock, and must not
+  // conclude that a stream is older than its subscription.
   const emulator = await startEmulator({ time: manualTime(Date.now() + 3_600_000) });
   const closers: (() => unknown)[] = [() => emulator.close()];
   const queue = `projects/${projectId}/locations/local/queues/ptk`;
@@ -60,7 +61,8 @@ export async function openStage(database: DatabaseName, gate: Gate): Promise<Sta
         emulator,
         queues: [queue],
         log: { debug() {}, info() {}, warn: console.warn, error: console.error },
-        // Only `write` uses the transaction, so both databases share one type of connection.
+        // The cast is safe: only `write` depends on the transaction's type, which differs by
+        // database.
         ...(schema && {
           database: postgres(newPool({ max: poolSize, idleTimeoutMillis: 0 }), { schema }) as never,
         }),

@@ -7,12 +7,18 @@ import type { Gate } from './gate.ts';
 const { after } = system.clock;
 const monotonicMs = () => 0;
 
-/** For a publisher. Its background relay, which would compete for the entries, waits for a timer. */
+/**
+ * Stops all timers, for measuring a publisher. The background relay waits for a timer, so it then
+ * cannot compete with the publish call for the outbox entries.
+ */
 export function stopAllTimers(): void {
   overrideSystemClock({ monotonicMs, after: () => () => {} });
 }
 
-/** For a consumer, which yields with timers of up to 1 ms. The gate waits for those timers. */
+/**
+ * Stops timers longer than 1 ms, for measuring a consumer. The consumer uses shorter timers to
+ * yield, so those still fire, and `gate` waits for them.
+ */
 export function stopLongTimers(gate: Gate): void {
   overrideSystemClock({
     monotonicMs,

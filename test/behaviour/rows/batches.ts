@@ -72,7 +72,8 @@ export const batchRows: readonly Row[] = [
       await publish(...abc, 'd', 'e', 'f');
       await emulator.time.advance(10 * minute);
       await start(undefined, fullBatchesOf(3));
-      // Not `settled`, which starts partial batches. The last message may wait for more.
+      // Polls instead of calling `settled`, which would start a partial batch. It waits only for
+      // `e`, because the last message may still be waiting for a batch to fill.
       await expect.poll(() => namesIn(calls)).toContain('e');
       await expectResult([...abc, 'd', 'e', 'f']);
     },

@@ -17,7 +17,7 @@ import {
 const givenUp = (names: readonly string[]) =>
   Object.fromEntries(names.map((name) => [name, 'attempts']));
 
-/** Limits under which only one handler starts. */
+/** Settings that let only one handler start, so that the other messages have to wait. */
 const waits = [
   {
     what: 'a connection',
@@ -50,7 +50,7 @@ export const crashRows: readonly Row[] = [
       await start(() => (namesIn(calls).length === 3 ? release() : hang()), options);
       await advance(2 * minute);
       await expectResult(abc);
-      // The crash of a batch counts for none of its messages.
+      // A crash during a batch does not count as an attempt for any of its messages.
       expect(calls.map(({ context }) => context.attempt)).toEqual(cell.batch ? [1] : [2, 2, 2]);
     },
   },
@@ -76,7 +76,9 @@ export const crashRows: readonly Row[] = [
     async run({ start, publish, advance, expectResult, crash, cell }) {
       const options = { dedup: { maxAttempts: 2 } };
       await crash(1, options, ['a']);
-      // A transaction that locks its row is isolated only after it has crashed as a suspect.
+      // Repeated crashes make the toolkit run a message alone. With a Postgres transaction, that
+      // happens only after the message has crashed again as a "suspect", so more crashes are
+      // needed.
       for (let more = usesPool(cell) ? 3 : 1; more > 0; more--) await crash(1, options);
       await start(undefined, options);
       await publish('b');

@@ -179,7 +179,8 @@ export const deadLetterRows: readonly Row[] = [
       await ptk.deadLetters.retry({ consumer: subscription });
       const ticked = ptk.tick();
       await expect.poll(() => calls.length).toBeGreaterThan(2);
-      // Returns once the other retry has started, or only waits for this one.
+      // `advance(0)` returns once the second retry has either started, or is only waiting for the
+      // first retry to finish.
       await consumer.emulator.time.advance(0);
       expect(namesIn(calls)).toHaveLength(3);
       consumer.release();

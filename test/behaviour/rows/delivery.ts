@@ -105,7 +105,8 @@ export const deliveryRows: readonly Row[] = [
       await untilCalls(1);
       await emulator.time.advance(25 * second);
       await publish(...unrelated('x'));
-      // A push that finds no free slot is nacked, and returns after the subscription's back-off.
+      // A push that exceeds the concurrency limit is nacked, and is redelivered after the
+      // subscription's back-off.
       await expect
         .poll(() => emulator.time.advance(second).then(() => namesIn(calls)))
         .toContain('x');

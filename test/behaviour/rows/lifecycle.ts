@@ -166,7 +166,8 @@ export const lifecycleRows: readonly Row[] = [
       await Promise.all([first.close(), worker.close()]);
       await start(undefined, threeAttempts);
       await publish('b');
-      // Renewals follow the real clock, so the leases expire. Then the redelivery's back-off ends.
+      // Lease renewals follow the real clock, so advancing the manual clock expires the leases. The
+      // second advance ends the redelivery's back-off.
       await advance(70 * second);
       await advance(3 * minute);
       await expectResult(['a', 'b']);
@@ -211,7 +212,8 @@ export const lifecycleRows: readonly Row[] = [
         await stopped;
         await expectResult(['a', 'b']);
         await start(undefined, options, await newWorker());
-        // A paused receiver still gets every other request.
+        // With push, the load balancer still sends every second request to the paused receiver, so
+        // the test allows more time.
         await advance(cell.transport === 'push' ? minute : 2 * second);
         await expectResult([...abc, 'd']);
         expect(namesIn(calls)).toEqual(['a', ...abc, 'd']);
@@ -245,14 +247,16 @@ export const lifecycleRows: readonly Row[] = [
         );
         await publish('a', 'b', ...unrelated('x'));
         await untilCalls(1);
-        // Returns once the other messages have arrived and only wait for the handler.
+        // `advance(0)` returns once the other messages have arrived and are only waiting for the
+        // handler.
         await emulator.time.advance(0);
         const stopped = first[stop]();
         release();
         await stopped;
         await ptk.settled();
         expect(calls).toHaveLength(1);
-        // A paused receiver would still get every other request.
+        // With push, the load balancer would still send every second request to the paused
+        // receiver.
         if (cell.transport === 'push') await first.close();
         await start(undefined, options);
         await advance(30 * second);

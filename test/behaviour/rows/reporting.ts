@@ -5,7 +5,7 @@ import { openStore } from '../stores.ts';
 
 function failWithCause(): never {
   const cause = Object.assign(new Error('violates the constraint positive_total'), {
-    // A code of digits alone could occur in a message id.
+    // The error code has a letter, because a code of digits alone could also occur in a message id.
     code: 'P0001',
   });
   throw new Error('query failed', { cause });
@@ -53,7 +53,8 @@ export const reportingRows: readonly Row[] = [
       transport === 'pull' && order === 'plain' && !transaction && !batch,
     tier: 'release',
     async run({ subscription, newWorker, emulator, cell }) {
-      // Other connections to the same database would release the message, or give it a task.
+      // Uses a separate project. Other toolkit instances on the same database would publish the
+      // delayed message, or create a Cloud Tasks task for it.
       const projectId = newProjectId();
       const store = await openStore[cell.store](projectId, emulator.time);
       onTestFinished(store.close);

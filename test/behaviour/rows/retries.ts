@@ -16,7 +16,10 @@ import {
   whileBWaits,
 } from '../row.ts';
 
-/** Without the option `retry`, these cells must keep working while the database is unavailable. */
+/**
+ * The configurations that must keep working while the database is unavailable, unless the option
+ * `retry` is set.
+ */
 const needsNoDatabase = ({ store, order, transaction }: Cell) =>
   store === 'redis' && order === 'orderingKey' && !transaction;
 

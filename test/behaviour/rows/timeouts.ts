@@ -20,8 +20,8 @@ import {
 } from '../row.ts';
 
 /**
- * Real time. A call that does not hang returns before any timer can fire, so a busy machine changes
- * nothing.
+ * This timeout runs on the real clock. A handler that does not hang returns before any timer can
+ * fire, so a busy machine cannot change the result.
  */
 const timeoutMs = 10;
 const abortReason = ({ context }: Call): unknown => context.signal.reason?.name;
@@ -144,7 +144,7 @@ export const timeoutRows: readonly Row[] = [
       const handle = ({ context }: Call) => {
         const client = context.transaction as { query(text: string): Promise<unknown> };
         if (calls.length === 1) return client.query(`${lock}; SELECT pg_sleep(600)`);
-        // The commit queues behind this statement.
+        // Not awaited: the COMMIT queues behind this statement on the same connection.
         return void client.query(lock);
       };
       await start(handle, { ...deadAfter(2), timeoutMs });
@@ -162,7 +162,8 @@ export const timeoutRows: readonly Row[] = [
       const reconcile = vi
         .fn(async () => 'done' as const)
         .mockReturnValueOnce(new Promise(() => {}));
-      // A stream counts the timeout and the failed `reconcile`, as it would after a crash.
+      // In a stream, the timeout and the failed `reconcile` each use up an attempt, as they would
+      // after a crash.
       const attempts = cell.order === 'stream' ? 3 : 1;
       await start(hang, {
         ...deadAfter(attempts),

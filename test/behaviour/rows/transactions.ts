@@ -96,7 +96,8 @@ export const transactionRows: readonly Row[] = [
   ].map(
     ({ result, text, dead }): Row => ({
       title: `a message whose handler fails after another stream has committed its key is a ${result}`,
-      // In the other cells, a claim or a lock makes the second message wait.
+      // In the other configurations, the second message waits for the first one's lease or lock, so
+      // this race cannot happen.
       where: (cell) => usesPool(cell) && cell.order === 'stream' && !cell.batch,
       tier: 'long',
       async run(consumer) {
@@ -216,7 +217,7 @@ export const transactionRows: readonly Row[] = [
       await other.start(() => startedBefore.resolve(calls.length), {}, worker);
       await publish(...unrelated(...backlog));
       await untilCalls(1);
-      // Each advance returns once the messages have arrived and only wait for the handler.
+      // Each `advance` returns once the messages have arrived and are only waiting for the handler.
       await emulator.time.advance(0);
       await other.publish('x');
       await emulator.time.advance(0);
