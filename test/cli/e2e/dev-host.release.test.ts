@@ -32,7 +32,7 @@ test('dev --host listens there, warns, and calls a plain HTTP sink on another ho
   const page = await fetch(String(/# web console: (\S+)/.exec(dev.output())?.[1]));
   expect(await page.text()).toContain('ptk-route-orders');
 
-  // The advice names no option that dev lacks.
+  // The advice in each error must not mention an option that the `dev` command does not have.
   for (const [path, host, advice] of [
     ['/v1/projects/local/topics', 'dev.example', /not allowed; call dev by its IP address/],
     ['/console/', 'dev', /open this console at http:\/\/127\.0\.0\.2:\d+\/console\/\n$/],

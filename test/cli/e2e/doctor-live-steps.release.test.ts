@@ -22,7 +22,7 @@ async function run(args: readonly string[], env: Readonly<Record<string, string>
   };
 }
 
-/** The variables of an empty database. */
+/** Prepares an empty database, and returns the environment variables that select it. */
 async function emptyDatabase(name = newProjectId()) {
   if (onPostgres) await migrateSchemaOf(name);
   return databaseEnvironment(name);
@@ -69,7 +69,7 @@ test('--live does not report grants as checked on an emulator that enforces none
   );
 });
 
-// These are about Firestore's grants, indexes and TTL policies.
+// The following tests are about Firestore's IAM grants, indexes and TTL policies.
 if (onFirestore) {
   test('--live passes with the documented grants, through the real release, and publishes to the probe topic only', async () => {
     const { doctor, leftovers, calls, emulator } = await deploy(onTestFinished);

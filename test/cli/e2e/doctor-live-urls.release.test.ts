@@ -96,7 +96,10 @@ async function deployService(onFinished: OnFinished, given: Given = {}) {
     handler,
     env: { ...deployment.env, ...variables },
     doctor: (more = {}) => deployment.doctor({ ...variables, ...more }),
-    /** The service writes its own registrations, state and statistics. */
+    /**
+     * What the test has left behind, except for the registrations, state and statistics that the
+     * service itself writes.
+     */
     leftovers: async () =>
       (await deployment.leftovers()).filter(
         (name) => !/^ptk-(services|consumers|relays|.*lateness)$/.test(name),
@@ -148,7 +151,8 @@ describe('a probe of a push URL calls no handler, and leaves nothing:', () => {
       path: '/missing',
       finds: [/^push URLs: .*returns 404.*--push-endpoint=URL/],
     },
-    // Only a receiver that has registered a version after 0.3.0 is known not to respond like this.
+    // `doctor` reports this only if the receiver has registered a version after 0.3.0, because an
+    // older receiver might really ack such a request.
     'a route that acks everything': { path: '/acks', finds: [/^push URLs: .*acked without being/] },
     'the work route': { path: '/work', finds: [/^push URLs: .*another handler/] },
   };

@@ -25,7 +25,10 @@ import {
 
 type Planted = Mistakes & {
   readonly plant?: (deployment: Deployment) => Promise<unknown>;
-  /** The only step that fails, and what its only finding says: subject, cause and fix. */
+  /**
+   * The only step of `doctor` that must fail, and a pattern for its only finding, covering the
+   * subject, the cause and the fix.
+   */
   readonly fails: readonly [step: string, finding: RegExp];
 };
 
@@ -163,7 +166,7 @@ const planted: Readonly<Record<string, Planted>> = {
   },
 };
 
-/** Further mistakes for the checks that a row above or another file already tests. */
+/** More misconfigurations, for checks that a case above or another test file already covers. */
 const variants: typeof planted = {
   'no grant to publish dead letters': {
     serviceLacks: ['pubsub.publisher', 'letters'],
@@ -313,7 +316,8 @@ test('two runs at once both pass, and neither relays the outbox of the service',
   await (await service.store()).transaction((transaction) =>
     service.publish('orders', messages, transaction),
   );
-  // The service stores its origin beside the transaction.
+  // Waits for the record that identifies the database as the streams' origin, which the service
+  // writes outside the transaction.
   await (await service.origin()).settled();
   const before = emulator.firestore.storedBytes();
   const reports = await Promise.all([doctor(), doctor()]);
@@ -327,7 +331,8 @@ test('two runs at once both pass, and neither relays the outbox of the service',
 
 test('on SIGINT it cleans up, and exits 2', async () => {
   const { args, env, leftovers, tasks, server } = await deploy(onTestFinished);
-  // The release is busy and its task is retried in an hour, so the signal comes while doctor waits.
+  // The release service responds with 409 and its task is retried only after an hour, so `doctor`
+  // is still waiting when the signal arrives.
   server
     .removeAllListeners('request')
     .on('request', (_, response) => response.writeHead(409).end());

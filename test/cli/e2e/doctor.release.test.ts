@@ -235,7 +235,7 @@ test('the suggested commands unblock streams that need a relay, sweep, resume, r
     topicOrder: 'strict',
   });
   await sequencer.publish({ stream: 'left', topic: 'steps', key: 'a', data: Buffer.from('a') });
-  // Skip is offered after three gap timeouts.
+  // `doctor` suggests skipping a missing message only after three times the gap timeout.
   const longAgoMs = system.clock.nowMs() - 1_200_000;
   await opened.change('ptk-outbox', { nextAttemptAt: new Date(longAgoMs) });
 
@@ -277,7 +277,8 @@ test('the suggested commands unblock streams that need a relay, sweep, resume, r
     });
   };
   await park('forgotten', 1, longAgoMs);
-  // Skip is offered only for a stream that this database numbers.
+  // `doctor` suggests a skip only if this database assigns the stream's sequence numbers, so the
+  // test creates the stream's counter.
   await streams.append('gap', {
     counter: { next: 3, epoch: 100, rev: 1, topic: 'steps' },
     expected: 'absent',
@@ -321,7 +322,8 @@ if (onFirestore)
     busy.close();
   });
 
-// On Postgres the schema shows that the database is the toolkit's.
+// Firestore only: on Postgres, the existence of the schema shows that the toolkit uses the
+// database.
 if (onFirestore)
   test.each(['doctor', 'status'])(
     '%s names a project that holds nothing of the toolkit, and exits with 2',

@@ -286,7 +286,8 @@ describe('without a consumer', () => {
       60_000,
     );
     await opened.store.cursors.park({ ...parked, dueAtMs: system.clock.nowMs() + 600_000 });
-    // Skip is offered only for a stream that this database numbers.
+    // The command suggests a skip only if this database assigns the stream's sequence numbers, so
+    // the test creates the stream's counter.
     await opened.store.streams.append('late', {
       counter: { next: 3, epoch: 100, rev: 1, topic: 'steps' },
       expected: 'absent',

@@ -46,7 +46,7 @@ afterAll(async () => {
   await emulator.close();
 });
 
-/** Numbers the messages in the outbox without publishing them, which leaves them to a relay. */
+/** Writes numbered messages to the outbox without publishing them, so that a relay has to. */
 async function leaveToRelay(stream: string, topic: string, ...names: string[]): Promise<void> {
   const { streams } = opened.store;
   const publisher = { publish: () => Promise.reject(new Error('unused')) };
@@ -97,7 +97,8 @@ describe('pubsub-toolkit relay', () => {
     await leaveToRelay('s1', 'orders', 'a', 'b');
     const { child, lines, errors } = start(['--json'], { OUTBOX_RELAY_POLL_MS: '600000' });
     await vi.waitFor(() => expect(received.toSorted()).toEqual(['1 a', '2 b']), hangMs);
-    // Waits for the first pass to end, because a running pass would also publish the next message.
+    // Waits until the relay's first scan of the outbox has ended, because a running scan would also
+    // publish the next message.
     await vi.waitFor(() => expect(lines).toHaveLength(2), hangMs);
     await leaveToRelay('s1', 'orders', 'c');
     await vi.waitFor(() => expect(received).toContain('3 c'), hangMs);
@@ -112,7 +113,8 @@ describe('pubsub-toolkit relay', () => {
       { published: 1, failed: 0, dead: 0, streams: 1 },
     ]);
     expect((await opened.store.relayLeases.get(hash('s1')))?.record.runId).toBe('');
-    // The relays' schedule and alert are stored beside the leases, and are never held.
+    // No record may still be held. Besides the leases, the collection has the relays' schedule and
+    // alert records, which never have a holder.
     expect((await opened.records('ptk-relays')).filter(({ runId }) => runId !== '')).toEqual([]);
   });
 

@@ -6,7 +6,10 @@ import { connections, queueOf } from '../../support/setups/connected.ts';
 const { connected, connectedAnew, environment } = connections();
 beforeEach(async () => void (await connectedAnew()));
 
-/** Runs a command. With an answer, it runs as in a terminal. */
+/**
+ * Runs a command. If `answer` is given, the command runs as in a terminal, and gets that answer to
+ * its confirmation prompt.
+ */
 async function run(line: string, answer?: string) {
   const [printed, told]: [string[], string[]] = [[], []];
   const note = (text: unknown): undefined => void told.push(String(text));

@@ -1,4 +1,7 @@
-/** Every command that writes, against an operator's usual mistakes. Google's services are emulated. */
+/**
+ * Tests how every command that writes copes with an operator's usual mistakes. Google's services
+ * are emulated.
+ */
 
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
@@ -38,33 +41,48 @@ import { serve } from '../../support/setups/running-console.ts';
 import { useInterruptions } from '../support/interruption.ts';
 
 type Row = {
-  /** A mistake replaces the name in angle brackets. */
+  /**
+   * The command line. The name in angle brackets is the one that the test replaces with a wrong
+   * name.
+   */
   readonly line: string;
-  /** The output on an unused database, for a mistyped name, and for a second run. */
+  /**
+   * The expected output on a database that was never used. `typo` is that for a mistyped name, and
+   * `again` that for a second run.
+   */
   readonly empty: RegExp;
   readonly typo?: RegExp;
   readonly again: RegExp;
-  /** The output for the full name of another project's subscription. */
+  /** The expected output if the name is the full path of a subscription in another project. */
   readonly foreign?: RegExp;
-  /** What a terminal shows before its question. */
+  /** The expected output in a terminal, before the confirmation prompt. */
   readonly asks?: RegExp;
   /** The command stores its request even for an unknown name. */
   readonly storesAhead?: true;
   /** The output while Postgres is down, if it is not the usual error. */
   readonly down?: RegExp;
-  /** A command that reads, and what it prints only after the change. */
+  /** A read-only command line, and output that it prints only once the change has been made. */
   readonly effect?: readonly [line: string, output: RegExp];
-  /** A second run would have to wait for a lease, so the interruption loses only one response. */
+  /**
+   * The command takes a lease, which a second run would have to wait for. So the simulated
+   * interruption loses only one response, and lets later writes succeed.
+   */
   readonly takesLease?: true;
-  /** The delayed message has lost its task, and is old enough for a repair. */
+  /**
+   * The test needs a delayed message that has lost its Cloud Tasks task, and is old enough for
+   * `delay repair`.
+   */
   readonly lacksTask?: true;
   /** The command is interrupted on a database that was never set up. */
   readonly setsUp?: true;
-  /** The command writes through the admin API, so it is interrupted at this output instead. */
+  /**
+   * For a command that writes through the admin API: the test interrupts it when it prints this
+   * output, instead of at its first database write.
+   */
   readonly stopsAt?: RegExp;
-  /** The service copies its dead letters to the topic `letters`. */
+  /** The command needs a service that copies its dead letters to the topic `letters`. */
   readonly readsCopies?: true;
-  /** A replay of `audit` is running. */
+  /** The command needs a running replay of the subscription `audit`. */
   readonly needsReplay?: true;
 };
 
@@ -259,7 +277,10 @@ const rows: readonly Row[] = [
   },
 ];
 
-/** These commands change no record of a service, or serve requests. */
+/**
+ * The commands that are not tested here, because they either change no data of a service or run a
+ * server.
+ */
 const others = [
   ...['doctor', 'status', 'dev', 'emulator', 'console', 'demo', 'plan', 'completion'],
   ...[
@@ -290,7 +311,10 @@ afterAll(async () => {
   await Promise.all(emulators.map((emulator) => emulator.close()));
 });
 
-/** A stopped service with work for every command. The prefix `other-` holds an unrelated record. */
+/**
+ * Sets up the data of a stopped service, with something to do for every command. An unrelated
+ * record is stored under the prefix `other-`.
+ */
 async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<Row> = {}) {
   const past = lacksTask && (await startEmulator({ time: manualTime(Date.now() - graceMs) }));
   if (past) emulators.push(past);
@@ -361,11 +385,12 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
     () => publisher.close(),
   );
   const letters = publisher.subscription('letters');
-  // The copy stays hidden until `addLetter`. Google's client rounds the time down to the second.
+  // Seeks past the dead letter, to hide it until `addLetter`. The extra second is needed because
+  // Google's client rounds the time down to the second.
   if (readsCopies) await letters.seek(new Date(Date.now() + 1_000));
   return {
     projectId,
-    /** The variables of a database that no service has used. */
+    /** The environment variables that select a database which no service has used. */
     unused: (name: string) =>
       onPostgres ? databaseEnvironment(`${projectId}-${name}`) : { COLLECTION_PREFIX: `${name}-` },
     async addLetter() {
@@ -375,7 +400,10 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
         attributes: { 'ptk-key': 'x', 'ptk-dead-reason': 'conflict' },
       });
     },
-    /** The version of every record, apart from the probes of write access. */
+    /**
+     * The version of every record, except those that commands write only to check their write
+     * access.
+     */
     async versions() {
       const lists = await Promise.all(
         (await db.listCollections()).map((one) => one.select().get()),
@@ -388,7 +416,10 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
         .flat()
         .filter((line) => !line.includes('ptk-check~'));
     },
-    /** With an answer, the command runs as in a terminal. Returns all output and the outcome. */
+    /**
+     * Runs a command, and returns all output and the outcome. If `answer` is given, the command
+     * runs as in a terminal, and gets that answer to its confirmation prompt.
+     */
     async run(line: string, variables = {}, answer?: string, stopsAt?: RegExp) {
       const lines: string[] = [];
       const note = (text: string): undefined => {
@@ -437,14 +468,17 @@ test('every command has a row, or is listed as changing no records', () => {
   expect(withoutRow.sort()).toEqual(others.toSorted());
 });
 
-/** A release alternates the rows between the databases, and a search runs every row on both. */
+/**
+ * The release tests run half of the commands on Postgres and the other half on Firestore.
+ * `npm run test:search` runs every command on both.
+ */
 const tested = searchSize<readonly Row[]>({
   usual: rows.filter(({ setsUp }, index) => setsUp || index % 2 === (onPostgres ? 0 : 1)),
   search: rows,
 });
 
 describe.concurrent('a command survives mistakes, an interruption and a second run', () => {
-  // Each of three replays waits for the workers in real time.
+  // The timeout is long because each of three replays waits for the workers in real time.
   test.for(tested)('$line', { timeout: 300_000 }, async (row, { expect }) => {
     const { projectId, run, versions, addLetter, unused } = await stoppedService(row);
     const line = await withCause(row.line, run);
@@ -508,7 +542,7 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     expect.soft(output).not.toContain('does not know');
     expect.soft(output.includes('Continue?')).toBe(row.asks !== undefined);
     if (output.endsWith('exit 0')) await expectEffect('a claimed success', true);
-    // With --yes, a terminal's answer is not needed.
+    // The answer `n` must have no effect, because with --yes the command does not ask.
     const json = await run(`${script} --json`, variables, 'n');
     expect.soft(json, 'after the interruption').toContain(`"place":{"project":"${projectId}"`);
     expect.soft(json, 'both outputs are JSON').toMatch(/^(\{.*\n)+exit \d$/);
@@ -530,7 +564,7 @@ test('code lists the known names for a mistyped name', async () => {
   expect(warnings).toEqual(Array(3).fill(expect.stringMatching(/biling; known .*billing/)));
 });
 
-// Only Firestore is a database to fall back to.
+// Firestore only: commands can fall back from Postgres to Firestore, but not the other way.
 if (onFirestore)
   test('while Postgres is down, commands and the console change only what Firestore knows', async () => {
     const { projectId, run } = await stoppedService();

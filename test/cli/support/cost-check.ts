@@ -16,7 +16,10 @@ const sample: readonly Way[] = [
   { via: 'connect', store: 'inbox', delay: 'ledger' },
 ];
 
-/** The functions, the library and batched commits, which `sample` lacks. */
+/**
+ * More setups, which cover what `sample` does not: the deployed functions, the low-level library
+ * and batched commits.
+ */
 const releaseSample: readonly Way[] = [
   { via: 'connect', store: 'inbox', order: 'outbox', commitEvery: 50 },
   { via: 'library', store: 'firestore', order: 'outbox' },
@@ -43,8 +46,8 @@ const longTimers = {
 };
 
 /**
- * Omits byte counts, which depend on id lengths and the Redis version, and the timer-driven reads
- * of directives from `ptk-relays`.
+ * The operation counts to compare. Omits byte counts, which depend on id lengths and the Redis
+ * version, and the periodic reads of operator commands from `ptk-relays`.
  */
 const operations = (counts: Counts = {}) =>
   Object.fromEntries(
@@ -53,7 +56,7 @@ const operations = (counts: Counts = {}) =>
 
 /**
  * Sends single messages through this setup, and compares the counted operations with the recorded
- * table that `plan` uses.
+ * table that the `plan` command uses to estimate costs.
  */
 export async function expectRecordedCost(way: Way): Promise<void> {
   const rig = await openRig(

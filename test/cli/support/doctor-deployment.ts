@@ -79,9 +79,7 @@ export type Report = Required<CheckResult> & {
 
 export type Mistakes = {
   readonly indexes?: IndexDefinitions;
-  /**
-   * The role, and the end of the resource's name, of a grant that the service or the release lacks.
-   */
+  /** A grant to withhold from the service, given as the role and the end of the resource's name. */
   readonly serviceLacks?: readonly [role: string, on: string];
   readonly releaseLacks?: readonly [role: string, on: string];
   readonly serviceHas?: readonly Grant[];
@@ -94,8 +92,8 @@ const without = (grants: readonly Grant[], [role, on]: readonly [string, string]
   grants.filter((one) => one.role !== `roles/${role}` || !one.on?.endsWith(on));
 
 /**
- * A service's resources on a strict emulator of their own, with the real release under its own
- * account.
+ * Creates a service's resources on a separate emulator that enforces IAM. The real release service,
+ * which publishes delayed messages, runs under its own account.
  */
 export async function deploy(
   onFinished: (close: () => Promise<void>) => void,
@@ -156,7 +154,8 @@ export async function deploy(
       queue: { name: queue, retryConfig: { maxAttempts: -1, minBackoff: { nanos: 1e8 } } },
     }),
   ]);
-  // A release that records no lateness leaves only what doctor can remove.
+  // This release service records no lateness statistics, so it leaves only data that `doctor` can
+  // remove.
   await releaseService(release);
   const listener = httpHandlerOf(createTaskCalls(await release.delays.taskCalls()), {
     log: silentLog,

@@ -22,7 +22,8 @@ export async function countFlow({ kind, workers, perSecond }: Flow, messages = 1
   const changes = { writes: 0, deletes: 0, refused: 0 };
   const { commit } = service.documents;
   service.documents.commit = (writes) => {
-    // Statistics and the registry are written by the clock, and not for a message.
+    // Statistics and service registrations are written periodically, not for each message, so they
+    // are not counted.
     const counted = writes.filter(
       ({ ref }) => !/ptk-(duplicates|lateness|services)/.test(ref.path),
     );

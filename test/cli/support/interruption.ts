@@ -14,7 +14,7 @@ export function useInterruptions() {
     const send: Send = Reflect.get(owner, method);
     function intercepted(this: unknown, ...args: unknown[]) {
       const text = planned.size > 0 && writeOf(args);
-      // A probe of write access is not an effect.
+      // A write that only checks the command's write access does not count as its first write.
       const isEffect = text && !text.includes('ptk-check');
       const plan =
         isEffect && [...planned].find(([name]) => new RegExp(`${name}(?!\\d)`).test(text))?.[1];

@@ -76,14 +76,17 @@ test('a TTL policy that needs repair is applied again', () => {
 });
 
 type Script = {
-  /** The state of the index in each list. */
+  /** The state of the index in each successive response to a request that lists the indexes. */
   readonly lists: readonly string[];
-  /** A number is the status of a rejection. */
+  /** The successive responses to write requests. A number stands for an error with that status. */
   readonly writes?: readonly (Operation | number)[];
   readonly polls?: readonly (Operation | number)[];
 };
 
-/** Applies the composite index in virtual time. The last answer of each kind repeats. */
+/**
+ * Creates the composite index through a scripted API, on a simulated clock. When a list of
+ * responses runs out, its last response repeats.
+ */
 async function apply({ lists, writes = [{ name: 'op' }], polls = [{ done: true }] }: Script) {
   const calls: string[] = [];
   const answering = <T>(name: string, answers: readonly (T | number)[]) => {
