@@ -6,8 +6,8 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { idVectors } from '../../support/data/id-vectors.ts';
 import { runPython } from '../../support/processes/python.ts';
 
-// Up to 0.4.0, the manual showed Python programs that write outbox and ledger entries. Those programs
-// are in ../support/python/, and their records must stay readable.
+// Up to 0.4.0, the manual showed Python programs that write outbox entries and delayed messages to
+// the database. Those programs are in ../support/python/, and their records must stay readable.
 
 const projectId = 'ptk-python';
 const stream = 'order_17/é.x';

@@ -24,7 +24,7 @@ const tasksAccount = `tasks@${projectId}.iam.gserviceaccount.com`;
 async function startCloud() {
   const emulator = await startEmulator({ strict: true });
   onTestFinished(emulator.close);
-  // So short that Google's library renews a token before each use.
+  // Tokens expire so soon that Google's auth library fetches a new one before each use.
   const front = await startCloudFront(emulator, { projectId, tokenSeconds: 60 });
   onTestFinished(front.close);
   const pubsub = new PubSub({ projectId, apiEndpoint: emulator.pubsub.address });
@@ -41,7 +41,7 @@ async function startCloud() {
   return { emulator, front };
 }
 
-/** Those of docs/deploying.md. */
+/** The IAM grants listed in docs/deploying.md. */
 const documentedGrants: readonly Grant[] = [
   { role: 'roles/datastore.user' },
   { role: 'roles/pubsub.publisher', on: topic },
@@ -56,7 +56,7 @@ const documentedGrants: readonly Grant[] = [
   },
 ];
 
-/** Publishes one round of messages for each line of its input. */
+/** A program that publishes a set of messages each time it reads a line from stdin. */
 const program = `
 import { createServer } from 'node:http';
 import { createInterface } from 'node:readline';
@@ -126,7 +126,8 @@ test('connect works over TLS with the documented grants, also after its tokens a
       'second',
     ]);
   }
-  // `connect` checks the queue if it may.
+  // `cloudtasks.queues.get` may be denied: `connect` checks the queue only if it has that
+  // permission.
   expect(
     emulator.permissionsDenied().filter(({ permission }) => permission !== 'cloudtasks.queues.get'),
   ).toEqual([]);

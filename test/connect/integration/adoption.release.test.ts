@@ -20,7 +20,7 @@ const subscribe = (
   handle: (message: Delivered) => unknown,
   options: SubscribeOptions,
 ) => ptk.subscribe('orders', handle, options as SubscribeOptions & { transaction: false });
-/** Each under a new key of the publisher's. */
+/** Publishes the texts without keys, so the publisher generates a new key for each. */
 const publish = (ptk: Toolkit, stream: string | undefined, ...texts: string[]) =>
   ptk.publish(
     'orders',
@@ -231,7 +231,7 @@ test("effects: 'external' calls reconcile for a handler that crashed", async () 
   await publish(ptk, undefined, 'charged', 'not', 'unknown');
   await until(3);
   await eventually(() => backlog('orders')).toBe(0);
-  // As a process leaves them that died in the handler.
+  // Makes the dedup records look as if their process had died while the handler was running.
   await storedIn(ptk, 'dedup').update({ state: 'running', leaseMs: 0 });
   await publish(ptk, undefined, 'charged', 'not', 'unknown');
   await eventually(() => backlog('orders')).toBe(0);

@@ -20,7 +20,8 @@ test.each(['empty', 'from its data folder'])(
     stretchSystemTimeouts();
     const dataDir = mkdtempSync(join(tmpdir(), 'ptk-restart-'));
     onTestFinished(() => rmSync(dataDir, { recursive: true, force: true }));
-    // The system could give a port of its own choice to another process while the emulator is down.
+    // Avoids port 0: the operating system could give such a port to another process while the
+    // emulator is down.
     const ports = {
       pubsub: await freePort(),
       firestore: await freePort(),
@@ -71,7 +72,8 @@ test('a publish that is under way while its topic is created again reaches the s
   await time.advance(1_000);
   await time.advance(1_000);
   await published;
-  // The message may wait, because the pull reopens its stream after a random back-off.
+  // The message may still be in the backlog, because the subscriber reconnects only after a random
+  // back-off.
   await expect.poll(() => got.length + backlog('billing')).toBeGreaterThan(0);
 });
 

@@ -60,7 +60,7 @@ describe('clients and stores passed to connect', () => {
     },
   );
 
-  // No database is used, so one run is enough.
+  // The test uses no database, so it runs only in the Firestore variant of this file.
   if (onFirestore)
     test('with Redis alone and no Firestore, messages are handled once and nothing is logged', async () => {
       const redis = await connectedRedis(inject('redisUrl'));
@@ -86,7 +86,8 @@ describe('clients and stores passed to connect', () => {
       expect([got, log.warn.mock.calls, log.error.mock.calls]).toEqual([['once', 'next'], [], []]);
     });
 
-  // With the option database, Redis is not alone: retries are stored in Postgres.
+  // Firestore only: with the option `database`, retries are stored in Postgres, so Redis is never
+  // the only store.
   if (onFirestore)
     test('with Redis alone, messages with an ordering key do not depend on Firestore', async () => {
       const redis = await connectedRedis(inject('redisUrl'));

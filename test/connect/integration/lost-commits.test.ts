@@ -30,7 +30,7 @@ if (onFirestore)
       const ptk = await connectedAnew({ relay: false });
       const failing = ptk.transaction((transaction) => {
         transaction.set(ptk.firestore.doc('accounts/1'), {});
-        // DATA_LOSS, which the client does not retry for minutes.
+        // Fails with DATA_LOSS. The client would retry other error codes for minutes.
         const request = vi
           .spyOn(Object(ptk.firestore), 'request')
           .mockRejectedValue(Object.assign(new Error('lost'), { code: 15 }));
@@ -48,8 +48,8 @@ if (onPostgres)
     const { begin } = postgresConnections();
 
     /**
-     * Books a payment over a connection that breaks at COMMIT.
-     * @param hasRestarted whether another server run answers afterwards
+     * Records a payment in a transaction whose connection breaks at COMMIT.
+     * @param hasRestarted whether Postgres appears to have restarted when the toolkit reconnects
      */
     async function pay({ isApplied = false, hasRestarted = false }) {
       const { ptk, pool, effects, rows } = await begin();

@@ -35,8 +35,8 @@ test('deployments that overlap and change numbering and transaction handle each 
     const book: TransactionHandler = async (message, context) => {
       const [stream = '', n] = [message.attributes['ptk-stream'], Number(message.text())];
       const numbers = booked.get(stream) ?? [];
-      // A transaction may run again. Its effect cannot be committed twice: the second create would
-      // block the stream.
+      // A transactional handler may run again, but must not commit twice. A second create of the
+      // same record would fail, and block the stream.
       if (transaction)
         await userData(ptk).create(`bookings/${stream}-${n}`, {}, context.transaction);
       if (!transaction || numbers.at(-1) !== n) numbers.push(n);
@@ -46,7 +46,7 @@ test('deployments that overlap and change numbering and transaction handle each 
       pull: { sweepEveryMs: 1_000 },
     };
     await ptk.subscribe('ledger', book, { ...sweepsSoon, transaction: transaction as true });
-    // Each deployment retries the messages of the one before.
+    // Each deployment also publishes the previous deployment's messages again.
     const numbers = range((index - 1) * perDeployment, 2 * perDeployment).filter((n) => n >= 0);
     await ptk.publish(
       'ledger',

@@ -25,7 +25,10 @@ const bearer = async (audience = token.audience, email = token.account) => ({
   authorization: `Bearer ${await emulator().identity.token({ audience, email })}`,
 });
 
-/** A subscription that nobody pulls. @returns the keys on it */
+/**
+ * Creates a subscription that nobody pulls.
+ * @returns a function that lists the keys of the messages waiting in it
+ */
 async function watched(ptk: Toolkit, topic: string) {
   await ptk.pubsub.topic(topic).get({ autoCreate: true });
   await ptk.pubsub.createSubscription(topic, `${topic}-watched`);
@@ -337,8 +340,8 @@ describe('work that is due later', () => {
   test('a repeated retry of a dead letter creates the wake-up that the first call has not', async () => {
     const { ptk, receiver } = await service(() => deadLetter('refused', 'no'));
     expect(await push(receiver(), envelope('a'), await bearer())).toBe(204);
-    // A connection without the receiver stores the retry and wakes nobody, like a process that dies
-    // in between.
+    // An instance without the push receiver stores the retry, but creates no task to wake the
+    // receiver. This simulates a process that dies between those two steps.
     expect([await (await withQueue.connected()).deadLetters.retry({}), tasks()]).toEqual([1, []]);
     expect(await ptk.deadLetters.retry({})).toBe(0);
     expect(tasks()).toHaveLength(1);
@@ -548,11 +551,12 @@ describe('a message published in a transaction, without timers,', () => {
     onTestFinished(() => client.close());
     await client.deleteQueue({ name: `projects/${own.projectId}/locations/local/queues/ptk` });
     await own.publish('orders', { text: 'b', delayMs: 60_000 });
-    // The wake-up needs the queue too, so the log shows that one was asked for.
+    // The wake-up task cannot be created without the queue either, so only the log shows that the
+    // toolkit tried to create it.
     expect(logged.filter((line) => line.startsWith('wake-up not created'))).toHaveLength(1);
   });
 
-  // Postgres has no compact streams.
+  // Firestore only: Postgres does not support `numbering: 'compact'`.
   if (onFirestore)
     test('a wake-up schedules another while a compact counter holds unpublished messages', async () => {
       const { ptk, receiver } = await service(() => {});
@@ -604,7 +608,7 @@ describe('on Cloud Run', () => {
 });
 
 describe('the cost of a pass', () => {
-  // The fault is one of Firestore's emulator.
+  // Firestore only: the test injects its fault through the Firestore emulator.
   if (onFirestore)
     test('a relay pass ends although each query takes more than a second', async () => {
       const ptk = await connectedAnew({ cpu: 'requests' });
@@ -635,7 +639,8 @@ describe('the cost of a pass', () => {
     expect([await wake(), keys(), tasks()]).toEqual([204, ['a'], []]);
     await leave('b');
     await wake();
-    // On a slow machine the second wake-up comes late enough to run the relay itself.
+    // Usually the second wake-up request only schedules a task. On a slow machine it comes late
+    // enough to publish the outbox itself, so the test accepts both.
     expect(keys().length + tasks().length).toBe(2);
   });
 });

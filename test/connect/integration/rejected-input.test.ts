@@ -44,7 +44,8 @@ test('an event that is not from Pub/Sub is rejected by its type', async () => {
   expect(await push(receiver, data, { 'ce-id': '1', 'ce-type': type })).toBe(400);
   expect(got).toEqual([]);
 
-  // A Pub/Sub message may carry any event.
+  // The same event type is accepted as an attribute of a real Pub/Sub message, which may carry any
+  // event.
   expect(
     await push(receiver, 'carried', { 'x-goog-pubsub-message-id': '2', 'ce-type': type }),
   ).toBe(204);

@@ -19,7 +19,8 @@ const { connected, connectedAnew } = withQueue;
 const account = 'tasks@shop.iam.gserviceaccount.com';
 
 /**
- * `release` on `node:http`. `answers` has the status of each call that has ended, or its rejection.
+ * Serves `ptk.release` on `node:http`. `answers` has the status of each finished call, or its
+ * error.
  */
 async function mounted(
   toolkit: () => Toolkit,
@@ -37,7 +38,7 @@ async function mounted(
   await once(server, 'listening');
   onTestFinished(() => void server.close().closeAllConnections());
   const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
-  /** Sends half of a body. */
+  /** Starts a request, and sends only half of its body. */
   const begin = async (headers = {}) => {
     const call = request(url, {
       method: 'POST',
@@ -52,7 +53,8 @@ async function mounted(
 
 test('close during subscribe leaves nothing pulling', async () => {
   const { pubsub } = await connectedAnew();
-  // A client of the user's stays open, and so would its stream.
+  // Passes in the application's own Pub/Sub client. `close` leaves such a client open, so a leaked
+  // pull stream would stay open too.
   const ptk = await connected({ pubsub });
   const pulled = vi.spyOn(Object.getPrototypeOf(pubsub.subscription('any')), 'on');
   onTestFinished(() => pulled.mockRestore());

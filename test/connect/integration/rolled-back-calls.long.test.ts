@@ -13,8 +13,9 @@ type Context = { transaction: Transaction; send(message: SentMessage): Promise<P
 const inStream = (key: string) => ({ key, text: key, stream: 'hot' });
 
 /**
- * Lets one attempt of a handler fail while its calls wait behind an earlier one, whose schema
- * answers only after the rollback. Unlike a lock, that blocks the calls on both databases.
+ * Fails one attempt of a handler while its toolkit calls are still queued behind an earlier call.
+ * That earlier call waits for a schema validation, which finishes only after the rollback. Unlike a
+ * lock, this blocks the calls on both Postgres and Firestore.
  */
 async function failWhileBlocked(
   handle: (ptk: Toolkit, context: Context) => unknown,

@@ -16,7 +16,7 @@ const dayMs = 86_400_000;
 describe('settled, in real time', () => {
   const { emulator, connected, connectedAnew, backlog } = connections();
 
-  /** A connection that knows the emulator only by its variables, as one in another process does. */
+  /** Connects through the emulator's environment variables only, as another process would. */
   const byVariables = async (variables = emulator().env) => {
     const projectId = newProjectId();
     const ptk = await openToolkit(
@@ -259,7 +259,7 @@ describe('an advance of manual time', () => {
     },
   );
 
-  // The emulator sees Firestore's writes, and not those to Postgres.
+  // Firestore only: the emulator sees writes to Firestore, but not writes to Postgres.
   if (onFirestore)
     test('reads nothing while the store is unchanged and nothing waits there', async () => {
       const [ptk, { time, firestore }] = [await connectedAnew(), emulator()];
@@ -268,7 +268,7 @@ describe('an advance of manual time', () => {
       await time.advance(1);
       const before = firestore.documentReads();
       for (let step = 0; step < 100; step++) await time.advance(1_000);
-      // The connection's own listeners may still be opening.
+      // Allows some reads, because the toolkit's own Firestore listeners may still be starting.
       expect(firestore.documentReads() - before).toBeLessThan(50);
     });
 

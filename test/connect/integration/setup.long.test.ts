@@ -107,7 +107,10 @@ test('each move of keys to or from Redis is warned of once', async () => {
 });
 
 describe('without the variables of emulators', () => {
-  /** Clients of an emulator, which `connect` treats as those of Google Cloud. */
+  /**
+   * Clients that talk to an emulator, but that `connect` takes for clients of the real Google
+   * Cloud.
+   */
   function clientsOf({ pubsub: broker, firestore: database } = emulator()) {
     stretchSystemTimeouts();
     const projectId = newProjectId();

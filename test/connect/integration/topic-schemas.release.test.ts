@@ -19,8 +19,8 @@ const reading = (value: unknown, more?: Outgoing): Outgoing => ({
 });
 
 /**
- * A topic that takes only numbers, and a subscriber whose sweeps by default close no gap within the
- * test.
+ * Creates a topic whose schema accepts only numbers, and a subscriber. By default, the subscriber's
+ * periodic check for missing messages does not skip any during the test.
  */
 async function withSchema(
   options?: ConnectOptions,
@@ -141,7 +141,7 @@ test('the schema is read once for any number of valid messages, and five times a
   expect(reads).toHaveBeenCalledOnce();
   for (const value of 'abcdefghijkl')
     await expect(commit(reading(value))).rejects.toMatchObject(refused);
-  // A slow run may reach a second minute.
+  // The limit is five reads a minute, and a slow test run may extend into a second minute.
   expect(reads.mock.calls.length).toBeLessThanOrEqual(10);
   expect(validations).not.toHaveBeenCalled();
 });

@@ -128,8 +128,8 @@ describe('a message published in a transaction', () => {
       dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
     );
     const warn = vi.fn();
-    // This process uses the emulator's clients, but its environment names no emulator. So it has no
-    // default queue, as on Google Cloud.
+    // This instance uses the emulator's clients, but its environment names no emulator. So it has
+    // no default Cloud Tasks queue, as on Google Cloud.
     const other = await openToolkit(
       { projectId, pubsub, ...database, log: { ...silentLog, warn } },
       {},

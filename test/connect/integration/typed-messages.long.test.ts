@@ -215,7 +215,7 @@ describe('a typed topic', () => {
         () => ptk.topic('orders', { stream: (value) => value.id }).publish({ id: null }),
         'the stream of the value is of type null',
       ],
-      // Subscribers would get a string.
+      // The Date would reach subscribers as a JSON string, which does not fit the schema.
       [
         () =>
           ptk.topic('orders', { schema: z.object({ at: z.date() }) }).publish({ at: new Date() }),
@@ -236,7 +236,7 @@ describe('a typed topic', () => {
     expect(waitingKeys('orders')).toEqual(['1,2']);
   });
 
-  /** A topic whose value `slow` is valid only once `release` is called. */
+  /** A topic whose validation of the value `slow` blocks until `release` is called. */
   function slowTopic(ptk: Toolkit) {
     const { promise, resolve: release } = Promise.withResolvers<boolean>();
     const schema = z

@@ -52,8 +52,8 @@ if (onPostgres)
     },
   );
 
-// A Firestore transaction cannot read its own writes, so the second wrapper cannot learn the next
-// number.
+// Firestore only: a transaction there cannot read its own writes, so the second wrapper cannot
+// learn the stream's next sequence number.
 if (onFirestore)
   test.each([true, false])(
     'wrappers of a transaction never commit a sequence number twice (new stream: %s)',

@@ -17,7 +17,7 @@ import type {
 } from '../../../src/entry/index.ts';
 import type { PostgresTopic } from '../../../src/entry/postgres.ts';
 
-// `npm run types` checks these; the functions are never called.
+// These are compile-time tests, which `npm run types` checks. The functions are never called.
 
 type In = { id: string; at: string };
 type Out = { id: string; at: Date };
