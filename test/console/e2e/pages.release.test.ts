@@ -117,7 +117,7 @@ describe('during an outage', () => {
     };
     await ptk.subscribe('billing', charge, { topic: 'orders', retry: { minMs: 600_000 } });
     await ptk.subscribe('reminders', async () => {}, { topic: 'calls' });
-    // More dead letters than a group of the overview has rows.
+    // Creates more dead letters than the overview page lists for one group.
     await ptk.publish(
       'orders',
       range(1, 12).map((number) => ({ key: `junk-${number}`, text: 'no JSON' })),
@@ -133,7 +133,7 @@ describe('during an outage', () => {
     const overview = await fetchPage(url);
     // The two rows of the subscriptions are the last on the page.
     const cells = overview.texts('td').slice(-26);
-    // Problem, running, retrying, parked, delayed and dead letters.
+    // The compared columns are: problem, running, retrying, parked, delayed and dead letters.
     expect([0, 13].map((row) => [cells[row + 1], ...cells.slice(row + 3, row + 8)])).toEqual([
       ['retrying', '0', '1', '0', '0', '12'],
       ['', '0', '0', '0', '1', '0'],

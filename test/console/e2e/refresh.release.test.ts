@@ -20,7 +20,7 @@ async function openStream() {
   });
   const publish = (number: number) => ptk.publish('orders', messageOf(number));
   await publish(1);
-  // No relay runs, so message 2 is never published and later messages are parked.
+  // No outbox relay runs, so message 2 is never published, and the later messages wait for it.
   await leaveToRelay(ptk, 'orders', messageOf(2));
   await publish(3);
   const { records } = storeOf(ptk);
@@ -45,7 +45,7 @@ async function openPage(ptk: Toolkit, path: string) {
   });
   /**
    * Counts refresh requests inside the page, so the count is exact as soon as the clock has
-   * advanced. `asked` receives each request later.
+   * advanced. The test's own list, `asked`, learns of each request only later.
    */
   const fetches = () => page.evaluate(() => Number(sessionStorage.getItem('fetches')));
   const asked: Route[] = [];

@@ -128,7 +128,7 @@ test('Reset moves a blocked stream to its publisher’s recreated counter', asyn
   await says('Every message of the stream is done.');
   await storedIn(ptk, 'streams').clear();
   await storedIn(ptk, 'outbox').clear();
-  // A new publisher, which has no memory of the deleted counter.
+  // Uses a new publisher, which has not cached the stream's deleted sequence counter.
   const anew = await connected({ projectId: ptk.projectId });
   await anew.publish('orders', { stream, key: 'again', text: 'again' });
   await says('counter was recreated');

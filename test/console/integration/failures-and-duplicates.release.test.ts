@@ -174,7 +174,8 @@ describe('duplicate counts', () => {
     expect(await records('ptk-duplicates')).toEqual([
       { v: 1, hourAtMs: expect.any(Number), counts: { 'my%2Eapp~hop': 2 } },
     ]);
-    // Postgres counts the expiry from the write, in a column.
+    // The rest applies only to Firestore. Postgres keeps the expiry in a column, counted from the
+    // time of the write.
     if (!onFirestore) return;
     const { hourAt, expireAt } =
       (await firestore().collection('ptk-duplicates').get()).docs[0]?.data() ?? {};

@@ -290,8 +290,8 @@ describe('the history of a message', () => {
     onTestFinished(() => client.destroy());
     const redis = redisSources(client);
     const { consumer, sources } = await published('in-redis', 'fails');
-    // The console's only prefix also applies to Firestore, so a unique consumer name isolates this
-    // test's Redis keys.
+    // A Redis key prefix would also apply to the console's Firestore collections, so this test
+    // isolates its Redis keys by a unique consumer name instead.
     const name = `${newKeyPrefix()}redis.console`;
     const dedup = { store: redis.records, replay: async () => {} };
     await consumer(name, async () => 's3cret', { dedup }).deliver('in-redis');

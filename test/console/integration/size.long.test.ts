@@ -20,8 +20,8 @@ async function readsByPage(size: Size): Promise<Record<string, number>> {
 }
 
 test('no page reads more than 300 documents, and none reads more in a database that is twice as full', async () => {
-  // A count costs one read for each 1,000 documents. Both sizes stay below that; the release test
-  // goes beyond the limit of counts.
+  // A count query costs one read for each 1,000 documents, and both sizes stay below 1,000.
+  // size.release.test.ts covers sizes beyond the point at which the console stops counting.
   const costs = await readsByPage({ streams: 450, parked: 450, delayed: 450 });
   expect(await readsByPage({ streams: 900, parked: 900, delayed: 900 })).toEqual(costs);
   expect(Object.entries(costs).filter(([, reads]) => reads > 300)).toEqual([]);
@@ -62,7 +62,7 @@ test('counts below 1,000 are exact, although the lists are shorter', async () =>
 
 type Plan = { readonly [name: string]: unknown; readonly Plans?: readonly Plan[] };
 
-/** The most rows that one scan of a plan has visited. */
+/** The most rows that any single scan in a Postgres query plan has visited. */
 function rowsScanned({ Plans = [], ...node }: Plan): number {
   const visited =
     (Number(node['Actual Rows']) + Number(node['Rows Removed by Filter'] ?? 0)) *
@@ -73,7 +73,7 @@ function rowsScanned({ Plans = [], ...node }: Plan): number {
   );
 }
 
-// Firestore has no plans: what a query returns is what it costs.
+// Postgres only: Firestore has no query plans, and a query there costs what it returns.
 if (onPostgres)
   test('no query visits more rows than its limit, in tables that are far larger', async () => {
     const { plant, read, statements, projectId } = open();
@@ -96,8 +96,8 @@ if (onPostgres)
     statements.length = 0;
     for (const page of Object.values(pages)) await read(page);
     expect(statements.length).toBeGreaterThan(50);
-    // A count's limit is near the size of these tables, where the planner may prefer a sort. It
-    // must have an index for larger ones.
+    // The LIMIT of a count query is close to the size of these tables, so the planner may prefer a
+    // sort. Disabling sorts checks that an index exists for larger tables.
     const withoutSort = newPool({ options: '-c enable_sort=off' });
     const beyondLimit: [string, number][] = [];
     for (const { text, values } of statements) {

@@ -208,7 +208,7 @@ describe('the diagnosis of a stream', () => {
       advice: expect.stringContaining('delay list'),
     });
     expect(await diagnosis()).not.toHaveProperty('action');
-    // As in direct mode, where no message has an entry.
+    // Removes the outbox entries, as with a publisher in direct mode, which stores none.
     await expire();
     expect(await diagnosis()).toMatchObject({ cause: 'never-published', action: 'skip' });
   });

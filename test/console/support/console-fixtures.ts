@@ -7,7 +7,7 @@ import { rowVersionsOf } from '../../support/databases/postgres-schemas.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
 
-/** Options that park early messages immediately, and sweep every second. */
+/** Options that store out-of-order messages immediately, and look for stuck ones every second. */
 export const atOnce = { fifo: { holdMs: 0 }, pull: { sweepEveryMs: 1_000 } };
 
 /** Writes a message to the outbox in a transaction. It stays unpublished until a relay runs. */
@@ -27,7 +27,10 @@ export const range = (from: number, to: number) =>
 export const namesOf = (kind: 'actions' | 'looks') =>
   sections.flatMap((section) => Object.keys(section[kind] ?? {}));
 
-/** Creates one completed, one parked and one delayed message in a project without a relay. */
+/**
+ * Creates one handled message, one that waits for its turn in a stream, and one delayed message, in
+ * a project where no outbox relay runs.
+ */
 export async function populated(ptk: Toolkit): Promise<Toolkit> {
   await ptk.subscribe('billing', async () => {}, { topic: 'orders', fifo: { holdMs: 0 } });
   await ptk.publish('orders', { stream: 'order-17', key: 'first', text: '1' });

@@ -15,7 +15,9 @@ function world(isFree = false) {
     clock,
     isFree,
   );
-  /** Each request has its own reader. */
+  /**
+   * Creates a reader, as the console does for each HTTP request, and records its reads in `cost`.
+   */
   const reader = () => answers.reader(({ reads }) => cost.push(reads));
   return { answers, clock, cost, ask: (name: string) => reader()('page', name), store };
 }
@@ -28,7 +30,7 @@ test('an identical query within 5 s is served from the cache without reads', asy
   await ask('b');
   clock.ms = 5_000;
   expect((await ask('a')).nowMs).toBe(5_000);
-  // The read of the registry, which costs 2 reads, is shared too.
+  // The list of registered services, which costs 2 reads, is cached too.
   expect(cost.toSorted()).toEqual([0, 0, 0, 2, 2, 7, 7, 7]);
 });
 
