@@ -30,8 +30,8 @@ const numbered = (n: number): Delivered => ({
 
 /**
  * Sets up two subscribers of one consumer, each with its own client: a toolkit process, and an
- * independent implementation of the protocol. With `dies`, the toolkit process dies after its
- * claim.
+ * independent implementation of the protocol. With `dies`, the toolkit process dies after it has
+ * taken the stream's lease.
  */
 function setUp(options: FifoParts['options'] = {}, dies = false) {
   const { client } = databases.open();
@@ -53,7 +53,9 @@ function setUp(options: FifoParts['options'] = {}, dies = false) {
   };
   const noted = (who: string, { attributes, data }: Pick<Message, 'attributes' | 'data'>) =>
     void runs.push(`${who} ${attributes['ptk-seq']}: ${Buffer.from(data)}`);
-  /** The toolkit's handler waits for the gate of a sequence number, if there is one. */
+  /**
+   * By sequence number: the toolkit's handler blocks on that message until the test opens the gate.
+   */
   const gates = new Map<number, Gate>();
   const failing = new Set<number>();
   const fifo = createFifo({ ...shared, options: { leaseMs, ...options } })(async (message) => {
@@ -140,7 +142,8 @@ describe('an independent subscriber that follows the protocol', () => {
   test('dies after parking a message, which the toolkit’s next sweep runs', async () => {
     const { hand, byToolkit, sweep, runs, cursor } = setUp();
     await byToolkit(1);
-    // The independent subscriber parks the message, and dies before it reads the cursor again.
+    // The independent subscriber stores the out-of-order message, and dies before it rereads its
+    // position in the stream.
     await hand.park('early', numbered(2), manual.clock.nowMs());
     await manual.time.advance(59_999);
     expect(await sweep()).toMatchObject({ run: 0 });
@@ -163,7 +166,7 @@ describe('a lease', () => {
     expect(await byToolkit(1)).toBe('ack processed');
     if (!held) throw new Error('the lease was lost');
     expect(await hand.commit(held, numbered(1))).toBeUndefined();
-    // Two claims and one commit.
+    // The cursor was written three times: twice to take the lease, and once to commit.
     expect(await cursor()).toMatchObject({ last: 1, rev: 3 });
   });
 

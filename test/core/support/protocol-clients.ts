@@ -138,7 +138,7 @@ type Read = {
   readonly snapshot: DocumentSnapshot;
   readonly isHeld: boolean;
 };
-/** The cursor as this subscriber last wrote it. */
+/** The record of the consumer's position in the stream, as this subscriber last wrote it. */
 type Held = { readonly cursor: DocumentData; readonly version: Timestamp };
 type Case = 'old' | 'blocked' | 'early' | 'own' | 'busy' | 'head';
 
@@ -270,7 +270,7 @@ export function subscriberByHand(
     );
   };
 
-  /** Step F3: parks a message. A copy that is already parked is kept. */
+  /** Protocol step F3: stores a message that arrived out of order. An existing copy is kept. */
   const park = async (
     reason: string,
     { messageId, data, attributes }: Delivered,
@@ -311,7 +311,7 @@ export function subscriberByHand(
     return false;
   };
 
-  /** Step F6: runs the parked messages that are next in order, until none is left. */
+  /** Protocol step F6: runs the stored messages that are next in order, until none is left. */
   const lookBehind = async (
     by: number,
     handle: (message: Delivered) => void,
@@ -362,7 +362,7 @@ export function subscriberByHand(
         handle(message);
         return (await commit(held, message)) ? await lookBehind(seq, handle) : 'nack';
       }
-      // The message is parked, and the cursor has been read again (step F4).
+      // The message is safely stored, and the stream's position has been reread (protocol step F4).
       if (isParked) return 'ack';
       await park(found, message, nowMs);
       isParked = true;

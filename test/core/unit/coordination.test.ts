@@ -3,11 +3,16 @@ import { expect, test } from 'vitest';
 import { coordinationIds } from '../../../src/shared/core/coordination.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 
-/** One id of each kind. The name also fits as the kind of a removal mark. */
+/**
+ * One example id for each kind of coordination record. The argument `key` works both as a name and
+ * as the `kind` parameter of `removalMark`.
+ */
 const ids = Object.values(coordinationIds).map((id) =>
   typeof id === 'string' ? id : id('key', 'key'),
 );
-/** The part of each id before its first variable. A relay lease has none. */
+/**
+ * The fixed prefix of each id. The id of a relay's lease is left out, because it is only a hash.
+ */
 const prefixes = ids.filter((id) => id !== hash('key')).map((id) => id.replace(/~.*/, '~'));
 
 test('every kind of coordination record but the relay lease has its own prefix', () => {

@@ -68,7 +68,7 @@ test.each([
 test.each([int, proto('int32 n = 1;')])(
   'JSON that is nested too deeply to parse is left to the topic: $type',
   (schema) => {
-    // Parsing would find that the brackets never close.
+    // The brackets never close, so an error here shows that the text was parsed.
     expect(faultOf(schema, '['.repeat(maxJsonLevels))).toBe('the data is not JSON');
     expect(faultOf(schema, '['.repeat(maxJsonLevels + 1))).toBeUndefined();
   },

@@ -136,7 +136,10 @@ describe('calls that queue for a connection', () => {
   function queueing() {
     const waiting: (() => void)[] = [];
     const parts = service({ whenConnected: (send: () => void) => waiting.push(send) });
-    /** Makes each request in a turn of its own, and then lets all calls connect. */
+    /**
+     * Sends each string as a request in a separate event-loop turn, and advances the clock by each
+     * number. Then lets the calls that wait for a connection proceed.
+     */
     const inTurns = async (...steps: (string | number)[]) => {
       const results: Promise<string>[] = [];
       for (const step of steps) {
