@@ -1,7 +1,10 @@
 import { type Body, cuts, type Fault, heldStep, type Subscription } from './case.ts';
 import { diceOf } from './dice.ts';
 
-/** Each way to run under a deferred claim, on a topic of its own. */
+/**
+ * One subscription, with its own topic, for each kind of handler that can run under a "deferred
+ * claim": under high load, the key is recorded inside the handler's transaction, not before it.
+ */
 export const busySubscriptions: readonly Subscription[] = [
   { name: 'single', topic: 'singles', transaction: true, retry: true },
   { name: 'batch', topic: 'batches', transaction: true, batch: true },
@@ -10,7 +13,10 @@ export const busySubscriptions: readonly Subscription[] = [
 
 export type BusyWave = { readonly topic: string; readonly fault: Fault };
 
-/** Each lap has every kind of fault. In three laps, each kind meets each subscription. */
+/**
+ * The faults to inject, each with its target topic. Every lap contains every kind of fault once,
+ * and three laps combine each kind with each subscription.
+ */
 export function busyWavesOf(seed: number, laps: number): BusyWave[] {
   const kinds = ['kill', 'freeze', 'partition', 'server kill', ...cuts] as const;
   const waveOf = (kind: Fault['kind'], turn: number): BusyWave => ({
@@ -25,8 +31,8 @@ export function busyWavesOf(seed: number, laps: number): BusyWave[] {
 export const burstSize = 64;
 
 /**
- * New messages, of which a few fail. A stream has only two, because a longer stream would wait for
- * time whenever it passes to another worker.
+ * A burst of new messages, of which a few fail. Each stream has only two messages, because a longer
+ * stream would have to wait for the clock whenever it moves to another worker.
  */
 export function burstOf(seed: number, name: string, topic: string): Body[] {
   const { chance, oneOf } = diceOf(seed, name);

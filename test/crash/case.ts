@@ -1,26 +1,38 @@
-// What the driver, the workers and the checker share. A case is plain data, and is sent to workers.
+// The types shared by the crash test's controlling process (the driver), its worker processes and
+// its result checker. A test case is plain data, so that it can be sent to the workers.
 
-/** The toolkit's default lease for keys, streams and releases. */
+/**
+ * The toolkit's default lease for handling a key or a stream, and for publishing a delayed message.
+ */
 export const leaseMs = 60_000;
 
 /** With `redis` and `two-tier`, everything except the dedup records is in Firestore. */
 export type StoreName = 'firestore' | 'redis' | 'two-tier' | 'postgres';
 
-/** The body of a message, which tells every handler what to do. All times are manual time. */
+/**
+ * The body of a test message, which tells every handler what to do. All times refer to the test's
+ * manual clock.
+ */
 export type Body = {
-  /** The key, except for occurrences and for messages that a handler sends. */
+  /**
+   * Identifies the message, and is also its deduplication key. The toolkit derives other keys for
+   * the occurrences of a recurring message, and for messages that a handler sends.
+   */
   readonly id: string;
   readonly stream?: string;
-  /** For a publisher that assigns its own sequence numbers. */
+  /** The sequence number, if the publisher assigns it instead of the toolkit. */
   readonly sequence?: number;
   readonly delayMs?: number;
   /** The message recurs, and must run `occurrences` times. */
   readonly everyMs?: number;
-  /** The body does not fit into a task or a document. */
+  /** If set, the body is too large for a Cloud Tasks task or a Firestore document. */
   readonly isLarge?: true;
   /** How long each call of a handler takes. */
   readonly workMs?: number;
-  /** How the first calls in each subscription fail, after their transactional writes. */
+  /**
+   * How the first handler calls for this message fail, one entry for each call in each
+   * subscription. A call fails after its transactional writes.
+   */
   readonly failures?: readonly ('error' | 'statement' | 'retry')[];
   /**
    * `poison`: handlers return a dead letter. `retried`: they do so until an operator retries the
@@ -46,7 +58,10 @@ export type Subscription = {
   readonly batch?: true;
   readonly commitEvery?: number;
   readonly maxAttempts?: number;
-  /** The handler also reads and rewrites a shared total, which only this level keeps correct. */
+  /**
+   * The handler runs at the isolation level SERIALIZABLE. It also reads and rewrites a shared
+   * total, which a weaker level would corrupt.
+   */
   readonly serializable?: true;
   /** The handler sends a message to `sentTopic`, in a stream if its own message has a stream. */
   readonly sends?: true;
@@ -60,8 +75,9 @@ const publishes = [...transactions, 'publish', 'publish without toolkit', 'sched
 type Command = 'cancel' | 'reschedule' | 'retry dead letters' | 'skip';
 
 /**
- * One call by the application. A transaction gets one attempt, and writes a marker that shows
- * whether it has committed. Any other call is repeated until it succeeds, also by the next worker.
+ * One call that the application makes to the toolkit, such as a publish. A transaction is attempted
+ * once, and writes a marker row that shows whether it has committed. Any other call is repeated
+ * until it succeeds, if necessary by the worker that replaces a crashed one.
  */
 export type Operation = {
   readonly id: string;
@@ -69,14 +85,17 @@ export type Operation = {
   readonly topic: string;
   /** The messages to publish, or the message that a command changes. */
   readonly bodies: readonly Body[];
-  /** The operation waits until the driver has started this wave. */
+  /** The operation waits until the test has started the phase (wave) with this number. */
   readonly wave?: number;
   /** The pause before the operation. */
   readonly waitMs?: number;
   /** How long a transaction stays open after it has published. */
   readonly holdMs?: number;
   readonly rollsBack?: boolean;
-  /** One call for each message, so that transactions lock streams in any order. */
+  /**
+   * Publishes each message with a separate call, so that transactions lock their streams in any
+   * order.
+   */
   readonly isSplit?: boolean;
 };
 
@@ -91,13 +110,19 @@ export type Scenario = {
   readonly publishers: readonly (readonly Operation[])[];
   readonly numbering?: 'compact';
   readonly listen?: false;
-  /** If set, only a fault at one of these steps may repeat an effect. */
+  /** If set, a message may take effect twice only after a fault at a step whose name matches. */
   readonly repeatsAt?: RegExp;
-  /** The run fails unless its faults cut deferred runs short. */
+  /**
+   * Marks a high-load scenario, in which keys are recorded inside the handler's transaction. The
+   * test fails unless its faults interrupt such transactions.
+   */
   readonly isBusy?: true;
 };
 
-/** The end of a handler that the driver has held under a deferred claim. Its COMMIT follows. */
+/**
+ * The name of the fault injection point just before COMMIT, in a handler that the test has paused
+ * while its key is recorded only in its open transaction.
+ */
 export const heldStep = 'end of a held deferred run';
 
 /**
@@ -118,13 +143,16 @@ export type Fault = {
     | 'server kill'
     | 'failover'
     | Cut;
-  /** The name of a step, such as `after UPDATE dedup`. Without a name, every step counts. */
+  /**
+   * The name of the point (step) at which to inject the fault, such as `after UPDATE dedup`.
+   * Without a name, every step matches.
+   */
   readonly step?: string;
-  /** At which of these steps the fault happens, counted from 1. */
+  /** The fault happens at the nth matching step, counted from 1. */
   readonly count: number;
 };
 
-/** A mistake of the application, which a negative control makes on purpose. */
+/** A mistake that the test application makes on purpose, to prove that the checker detects it. */
 export type Mistake =
   | 'an effect outside the transaction'
   | 'an effect after the ack'
@@ -144,7 +172,7 @@ export type Case = {
   readonly latency?: { readonly method: 'StreamingPull' | 'Acknowledge'; readonly ms: number };
 };
 
-/** A case with resources of its own, so that no other case can finish its work. */
+/** A test case with its own project and schema, so that no other test case can finish its work. */
 export type Deployment = Case & {
   /** The name of the project and of the Postgres schema. */
   readonly id: string;

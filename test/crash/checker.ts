@@ -32,9 +32,9 @@ export type Finding = {
 
 /** What has committed in the database. */
 export type Rows = {
-  /** The operations and handler calls whose transactions have committed. */
+  /** The ids of the application calls and handler calls whose transactions have committed. */
   readonly markers: readonly string[];
-  /** The total of each serializable subscription. */
+  /** For each SERIALIZABLE subscription, the shared total that its handler increments. */
   readonly totals: Readonly<Record<string, number>>;
   readonly deadLetters: readonly {
     readonly subscription: string;
@@ -55,10 +55,13 @@ export type History = {
 /** What is known of a message that must be handled. */
 type Promised = {
   readonly body: Body;
-  /** Its place in the stream is fixed between these two points of a common order. */
+  /**
+   * `from` and `until` bound the moment at which the message got its position in its stream. Both
+   * are indexes into a list of events in their real order, such as the journal.
+   */
   readonly from: number;
   readonly until: number;
-  /** The messages before it in its list. */
+  /** The ids of the messages that precede this one in the same publish call. */
   readonly follows: readonly string[];
   readonly dueAtMs: number;
   readonly sequences: readonly number[];
@@ -66,7 +69,10 @@ type Promised = {
 
 const finding = (kind: Finding['kind'], text: string): Finding => ({ kind, text });
 
-/** The effects that have happened, in order. */
+/**
+ * The messages that a subscription has handled, in order, without those whose transaction did not
+ * commit.
+ */
 export function effectsIn({ journal, rows }: History, { name, transaction }: Subscription) {
   const committed = new Set(rows.markers);
   return entriesOf(journal, 'effect').filter(
@@ -74,7 +80,10 @@ export function effectsIn({ journal, rows }: History, { name, transaction }: Sub
   );
 }
 
-/** When an operation began, and when its caller learnt that it had committed. */
+/**
+ * The journal positions at which an operation began, and at which its caller learnt that it had
+ * committed.
+ */
 function spanOf({ id }: Operation, journal: History['journal']) {
   const began = entriesOf(journal, 'began').find(({ operation }) => operation === id);
   const ended = entriesOf(journal, 'ended').find(
@@ -98,14 +107,16 @@ function publishedTo(topic: string, { scenario, journal, rows }: History): Map<s
     if (isTransaction(operation) && !rows.markers.includes(id)) continue;
     const { from, until, ended, dueAtMsOf } = spanOf(operation, journal);
     for (const [index, body] of bodies.entries()) {
-      // A publisher uses only its own keys, so an earlier operation is also earlier in time.
+      // No two publishers use the same key, so an entry that already exists for this key comes from
+      // an operation that ran earlier.
       const earlier = promised.get(body.id);
       const dueAtMs = dueAtMsOf(body);
       if (isPublish(operation)) {
         const sequence = body.sequence ?? ended?.sequences?.[index];
         promised.set(body.id, {
           body,
-          // The time of a publish does not order messages that have their own sequence numbers.
+          // If the publisher assigns the sequence numbers, the start of its publish call says
+          // nothing about the message's position.
           from: body.sequence ? -1 : (earlier?.from ?? from),
           until: Math.min(earlier?.until ?? until, until),
           follows: bodies.slice(0, index).map((other) => other.id),
@@ -115,7 +126,7 @@ function publishedTo(topic: string, { scenario, journal, rows }: History): Map<s
       } else if (kind === 'cancel' && ended && !body.everyMs) {
         promised.delete(body.id);
       } else if (kind === 'reschedule' && earlier && from >= 0) {
-        // Without a confirmation, either time may apply.
+        // If the reschedule was never confirmed, either the old or the new due time may apply.
         promised.set(body.id, {
           ...earlier,
           dueAtMs: ended ? dueAtMs : Math.min(dueAtMs, earlier.dueAtMs),
@@ -126,7 +137,10 @@ function publishedTo(topic: string, { scenario, journal, rows }: History): Map<s
   return promised;
 }
 
-/** Each committed effect of a sender has sent one message, in the order of these effects. */
+/**
+ * The messages that handlers are expected to have sent. A subscription with `sends` sends one
+ * message for each message that it handled and committed, in the same order.
+ */
 function sentBy(history: History): Map<string, Promised> {
   const promised = new Map<string, Promised>();
   for (const sender of history.scenario.subscriptions.filter(({ sends }) => sends))
@@ -144,7 +158,10 @@ function sentBy(history: History): Map<string, Promised> {
   return promised;
 }
 
-/** A fault of a worker or its store can take the lease of a call that began up to a lease later. */
+/**
+ * The handler calls whose abort signal can be blamed on a fault of their worker or of the store.
+ * That includes calls that began up to one lease duration after the fault.
+ */
 const callsAbortedByFaults = (journal: History['journal']): string[] =>
   entriesOf(journal, 'fault').flatMap((fault) => {
     const hitsAll = ['server kill', 'failover', 'kill and flush Redis'].includes(fault.kind);
@@ -155,9 +172,10 @@ const callsAbortedByFaults = (journal: History['journal']): string[] =>
   });
 
 /**
- * Without a transaction, a call may be repeated if a fault has aborted its signal, or if its worker
- * was interrupted before recording the call. In a stream, only the last `commitEvery` calls can be
- * unrecorded. A broken connection alone excuses nothing.
+ * The handler calls that the guarantees allow to be repeated. Without a transaction, a call may be
+ * repeated if a fault has aborted its signal, or if its worker was interrupted before recording the
+ * call. In a stream, only the last `commitEvery` calls can be unrecorded. A broken connection alone
+ * never justifies a repeat.
  */
 function repeatableCalls(
   { journal, scenario, store }: History,
@@ -182,7 +200,7 @@ function repeatableCalls(
   return new Set(calls);
 }
 
-/** @param firsts the first effect of each message, in the order in which they happened */
+/** @param firsts the first handling of each message, in the order in which they happened */
 function* orderFindings(firsts: readonly Effect[], promised: ReadonlyMap<string, Promised>) {
   const before = new Map<string, (Effect & Promised)[]>();
   for (const effect of firsts) {
@@ -208,7 +226,10 @@ function* orderFindings(firsts: readonly Effect[], promised: ReadonlyMap<string,
   }
 }
 
-/** Each further key of a recurring message is due one interval later. */
+/**
+ * Whether the message was handled before it was due. Each occurrence of a recurring message has its
+ * own key, and is due one interval after the previous one.
+ */
 function isAnyEarly(effects: readonly Effect[], { body, dueAtMs }: Promised): boolean {
   const keys = [...new Set(effects.map(({ key }) => key))];
   return effects.some(({ key, atMs }) => atMs < dueAtMs + keys.indexOf(key) * (body.everyMs ?? 0));
@@ -260,7 +281,7 @@ function* subscriptionFindings(subscription: Subscription, history: History) {
     yield finding('not isolated', `the total is ${total} after ${effects.length} effects`);
 }
 
-/** A publisher that is told an outcome must be told the true outcome. */
+/** Checks that whenever a publisher was told "committed" or "rolled back", that was true. */
 function* outcomeFindings({ scenario, journal, rows }: History) {
   const transactions = scenario.publishers.flat().filter(isTransaction);
   for (const { operation, outcome } of entriesOf(journal, 'ended')) {
@@ -271,7 +292,10 @@ function* outcomeFindings({ scenario, journal, rows }: History) {
   }
 }
 
-/** A command may come too late only after a fault, or if its scenario makes it wait. */
+/**
+ * Checks that no command, such as a cancellation, was refused as too late. That is allowed only
+ * after a fault, or if the scenario delays the command.
+ */
 function* refusalFindings({ scenario, journal }: History) {
   if (entriesOf(journal, 'fault').length > 0) return;
   const prompt = scenario.publishers.flat().filter(({ waitMs }) => !waitMs);
@@ -281,8 +305,8 @@ function* refusalFindings({ scenario, journal }: History) {
 }
 
 /**
- * Subscribers hide a second release of a delayed message, so this check reads the topic. Only a
- * fault or another attempt of the publisher may add a copy.
+ * Checks that no delayed message was published twice. Subscribers would deduplicate the second
+ * copy, so this check reads the topic. Only a fault or a retry by the publisher may add a copy.
  */
 function* releaseFindings({ scenario, journal, publishedKeys }: History) {
   const publishes = scenario.publishers.flat().filter(isPublish);
@@ -311,7 +335,10 @@ const expectedErrors: Readonly<Record<string, string>> = {
   '57P03': 'a login while the server starts',
 };
 
-/** The toolkit retries after most errors, so a faulty statement may break no other check. */
+/**
+ * Reports unexpected Postgres errors. The toolkit retries after most errors, so a faulty statement
+ * might pass every other check.
+ */
 function* errorFindings({ journal }: History) {
   const errors = entriesOf(journal, 'error').filter(({ code }) => !expectedErrors[code]);
   for (const [text, { length }] of Map.groupBy(errors, ({ code, text }) => `${code} ${text}`))
@@ -319,8 +346,8 @@ function* errorFindings({ journal }: History) {
 }
 
 /**
- * Each fault of a busy scenario must end the transaction of the run that its worker has held. A
- * fault that only loses the response must let that transaction commit.
+ * Checks that each fault of a high-load scenario has aborted the transaction that its worker was
+ * holding open. If the fault only loses the response, that transaction must commit instead.
  */
 function* deferralFindings({ scenario, journal, rows }: History) {
   if (!scenario.isBusy) return;

@@ -1,12 +1,18 @@
 import type { Fault, Mistake } from './case.ts';
 import type { Finding } from './checker.ts';
 
-/** A case on Postgres in which the checker must find a violation. */
+/**
+ * A negative control: a deliberately broken test case on Postgres, in which the checker must find a
+ * violated guarantee.
+ */
 export type Control = {
-  /** The name of a scenario. */
+  /** The name of the scenario that reveals the defect. */
   readonly revealedBy: string;
   readonly fault?: Fault;
-  /** Only this finding counts, so that a bug which merely breaks the run is not taken as caught. */
+  /**
+   * The kind of violation that the checker must report. Other kinds do not count, so that a bug
+   * which merely breaks the test run is not taken as caught.
+   */
   readonly breaks: Finding['kind'];
 };
 

@@ -19,7 +19,10 @@ const here = (path: string) => fileURLToPath(new URL(path, import.meta.url));
 const anyPorts = ['--pubsub-port', '0', '--firestore-port', '0', '--tasks-port', '0', '--json'];
 const command = { script: here('../../src/cli/main.ts'), args: ['emulator', ...anyPorts] };
 const everyControl = ['writing before the answer', 'writing deletions'];
-/** One kill is enough, because each control run (without a protection) fails at every kill. */
+/**
+ * A control run uses an emulator with one safeguard removed. One kill is enough, because such a run
+ * fails at every kill.
+ */
 const controlKills = 1;
 /**
  * The emulator is killed once every service has confirmed a number of operations in this range. The
@@ -33,7 +36,8 @@ type Totals = { confirmed: number; lost: number; repeated: number };
 
 /**
  * Puts the emulator under load, kills it with SIGKILL at seeded random moments, and restarts it on
- * the same data folder. `--controls none` skips the control runs, which lack a protection.
+ * the same data folder. `--controls none` skips the control runs, which use an emulator with one
+ * safeguard removed.
  */
 export const crashTest: CrashTest = async (args) => {
   const { values } = parseArgs({

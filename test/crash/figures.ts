@@ -2,9 +2,9 @@ export type CrashFigures = {
   readonly cases: number;
   /** How many faults of each kind have happened. */
   readonly faults: Readonly<Record<string, number>>;
-  /** The handler effects or confirmed operations that were checked. */
+  /** The number of handled messages or confirmed operations that were checked. */
   readonly effects: number;
-  /** Every violation other than a repeat counts as a loss. */
+  /** The number of violated guarantees. Every violation other than a repeat counts as a loss. */
   readonly lost: number;
   /** Repeats that the guarantees do not allow. */
   readonly undocumentedRepeats: number;
@@ -12,7 +12,9 @@ export type CrashFigures = {
   readonly controlsCaught: number;
 };
 
-/** A crash test passes if nothing was lost or repeated, and every control was caught. */
+/**
+ * A crash test passes if nothing was lost or repeated, and every deliberate defect was detected.
+ */
 export type CrashTest = (
   args: readonly string[],
 ) => Promise<{ readonly figures: CrashFigures; readonly controls: number }>;

@@ -9,12 +9,15 @@ export type Effect = {
   readonly stream?: string | undefined;
   readonly sequence: number | null;
   readonly worker: string;
-  /** A transactional effect counts only if the marker with this name has committed. */
+  /**
+   * The name of the handler call. With a transaction, the call counts only if the marker row with
+   * this name has committed.
+   */
   readonly call: string;
   readonly atMs: number;
 };
 
-/** What the caller of an operation was told. */
+/** The outcome of a publish or command, as the toolkit reported it to the caller. */
 export type Result = {
   readonly outcome: 'committed' | 'rolled back' | 'refused' | 'unknown';
   /** The sequence numbers that `publish` returned. */
@@ -24,30 +27,36 @@ export type Result = {
 export type Entry =
   | { readonly is: 'wave' }
   | { readonly is: 'redelivery' }
-  /** One entry for each attempt. */
+  /** Logged each time a worker starts or retries an operation, such as a publish. */
   | {
       readonly is: 'began';
       readonly operation: string;
       readonly worker: string;
       readonly atMs: number;
     }
-  /** The attempt is over, with or without a result. Another worker may have ended its operation. */
+  /**
+   * Logged when one attempt at an operation is over, with or without a result. Another worker may
+   * already have finished the operation.
+   */
   | { readonly is: 'returned'; readonly operation: string; readonly worker: string }
   | ({ readonly is: 'ended'; readonly operation: string } & Result)
   | ({ readonly is: 'effect' } & Effect)
   /** A planned failure of a handler. */
   | { readonly is: 'failure'; readonly subscription: string; readonly id: string }
-  /** The signal of this call has aborted. */
+  /** The abort signal of this handler call has fired. */
   | {
       readonly is: 'aborted';
       readonly call: string;
       readonly worker: string;
       readonly beganAtMs: number;
     }
-  /** This call runs under a deferred claim, and waits for the driver. */
+  /**
+   * This handler call is paused until the test releases it. Its key is recorded only in its open
+   * transaction.
+   */
   | { readonly is: 'held'; readonly worker: string; readonly call: string }
   | { readonly is: 'step'; readonly worker: string; readonly step: string }
-  /** A worker has reached the step of a fault. */
+  /** A worker has reached the point at which a fault is injected. */
   | ({ readonly is: 'fault'; readonly worker: string; readonly atMs: number } & Fault)
   /** An error response of Postgres. */
   | { readonly is: 'error'; readonly code: string; readonly text: string }
@@ -60,8 +69,8 @@ export const entriesOf = <Kind extends Entry['is']>(entries: readonly Entry[], k
   entries.filter((entry): entry is Extract<Entry, { is: Kind }> => entry.is === kind);
 
 /**
- * A file of JSON lines, which stands for the world outside the database. All processes of a case
- * append synchronously, so the entries are in real-time order and survive every kill.
+ * Opens a log file of JSON lines, which stands for side effects outside the database. All processes
+ * of a test case append synchronously, so the entries are in real order and survive every kill.
  */
 export function openJournal(path: string) {
   const entries: Entry[] = [];

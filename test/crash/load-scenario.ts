@@ -31,7 +31,10 @@ export const subscriptions: readonly Subscription[] = [
   { name: 'sent-transaction', topic: sentTopic, transaction: true },
 ];
 
-/** One operation in each wave. All publishers use the same few streams. */
+/**
+ * The operations of one publisher: one for each phase (wave) of the test. All publishers use the
+ * same few streams.
+ */
 function publisherOf(seed: number, index: number, waves: number): Operation[] {
   const { between, chance, oneOf } = diceOf(seed, `publisher ${index}`);
   const newBody = (id: string, topic: string): Body => ({
@@ -67,7 +70,10 @@ function publisherOf(seed: number, index: number, waves: number): Operation[] {
   return operations;
 }
 
-/** After the faults, handlers outlast their first leases while other workers get duplicates. */
+/**
+ * Publishes messages, after the faults, whose handlers run for longer than one lease while other
+ * workers receive duplicates.
+ */
 function slowPublisher(wave: number): Operation[] {
   const slow = { id: 'slow', workMs: leaseMs + 10_000 };
   const inStream = [
@@ -96,7 +102,10 @@ export type Wave = {
   readonly cuts: readonly Fault[];
 };
 
-/** A random workload for every kind of handler on one database, and the faults of its waves. */
+/**
+ * A random workload for every kind of handler on one database, and the faults to inject in each
+ * phase (wave) of the test.
+ */
 export function loadOf(seed: number, laps: number): { scenario: Scenario; waves: Wave[] } {
   const { between, oneOf, shuffled } = diceOf(seed, 'faults');
   const lap = ['kill', 'kill', 'kill', 'freeze', 'freeze', 'server kill', 'server kill'] as const;

@@ -5,7 +5,7 @@ import { suites } from './suites.ts';
 // `npm run test:crash -- NAME [FLAGS]`. Without a name, all crash tests run.
 
 process.env.METADATA_SERVER_DETECTION = 'none';
-// Only an exit ends the workers, which may be frozen.
+// Turns signals into a normal exit, because only then are the workers killed. They may be frozen.
 for (const signal of ['SIGINT', 'SIGTERM']) process.once(signal, () => process.exit(1));
 
 const tests = { ...suites, emulator };

@@ -7,21 +7,27 @@ function faultKindsAt(step: string, { store }: Case): Fault['kind'][] {
   if (store === 'redis' || store === 'two-tier') kinds.push('kill and flush Redis');
   if (step.endsWith('COMMIT')) kinds.push('server kill');
   if (step === 'before COMMIT') kinds.push(...cuts);
-  // Such a statement may commit by itself.
+  // Outside a transaction, such a statement commits by itself, so losing its response matters.
   if (/^before (INSERT|UPDATE|DELETE)/.test(step)) kinds.push('cut after', 'silent after');
   return kinds;
 }
 
-/** Every fault at every step that a case has taken in a run without faults. */
+/**
+ * One test case for each possible fault at each injection point (step) that the given case passed
+ * in a run without faults.
+ */
 export function withEveryFault(given: Case, steps: readonly string[]): Case[] {
-  // Sorting keeps the order of concurrent steps from changing a sample.
+  // Concurrent steps are recorded in varying order. Sorting makes a seeded sample reproducible.
   return steps.toSorted().flatMap((step, index, sorted) => {
     const count = index - sorted.indexOf(step) + 1;
     return faultKindsAt(step, given).map((kind) => ({ ...given, fault: { kind, step, count } }));
   });
 }
 
-/** Takes random cases, spread evenly over scenarios, then over faults, then over steps. */
+/**
+ * Picks random test cases, spread evenly over scenarios, then over kinds of fault, then over
+ * injection points.
+ */
 export function sample(cases: readonly Case[], size: number, seed: number): Case[] {
   if (size >= cases.length) return [...cases];
   // A case's rank does not depend on the other cases, whose number can vary from run to run.

@@ -2,7 +2,10 @@ import { force, rewrite, setValue } from '../../tools/simulate/planting/mutation
 import type { Protection } from '../../tools/simulate/planting/protection.ts';
 import type { Control } from './controls.ts';
 
-/** A bug for the simulator's mechanism, in code that only Postgres runs. */
+/**
+ * A deliberate bug in code that runs only on Postgres. It is planted in the source in the same way
+ * as the simulator's bugs.
+ */
 export type PostgresProtection = Omit<Protection, 'scenario'> & Control;
 
 export const postgresProtections: readonly PostgresProtection[] = [

@@ -49,7 +49,8 @@ const dedup = define({
   key: {
     stores: ['firestore', 'redis', 'two-tier', 'postgres'],
     calls: [publish(single)],
-    // The publisher runs beside the handler, so its steps can also precede the record.
+    // The handler may run twice after a fault between its effect and the write of the dedup record.
+    // The publisher runs concurrently, so its `Publish` steps can fall in that window too.
     repeatsAt: /after effect|before .*(dedup|Redis)|Publish/,
   },
   'renewed lease': {
@@ -85,7 +86,10 @@ const rollbackThenCommit = (kind: Call['kind']) => [
   publish(third),
 ];
 
-/** The older transaction commits after the relay has published the newer transaction. */
+/**
+ * A scenario in which an older transaction commits after the outbox relay has published the message
+ * of a newer one.
+ */
 const lateCommit: Definition = {
   stores: ['postgres'],
   handler: { transaction },
@@ -93,7 +97,7 @@ const lateCommit: Definition = {
   meanwhile: [call('own transaction', [{ id: 'newer', stream: 'b' }], { waitMs: 5_000 })],
 };
 
-/** A group with a failure gathers behind a slow message. */
+/** While the slow first message runs, two more queue up behind it, of which one fails. */
 const group = publish({ ...first, workMs: 3_000 }, second, { ...third, failures: ['error'] });
 
 const fifo = define({
@@ -135,7 +139,10 @@ const fifo = define({
   'polled late commit': { ...lateCommit, listen: false },
 });
 
-/** Time moves in whole seconds, so a release that is a millisecond early can be noticed. */
+/**
+ * The clock advances in whole seconds, so the extra millisecond reveals a message that is published
+ * a millisecond early.
+ */
 const soon = { id: 'delayed', delayMs: 4_001 };
 const later = { ...soon, delayMs: 20_001 };
 const soonInStream = { ...soon, stream: 'a' };

@@ -47,7 +47,10 @@ function optionsOf(args: readonly string[]) {
 
 type Suite = (world: World, options: ReturnType<typeof optionsOf>) => Promise<Report[]>;
 
-/** Runs each scenario without a fault to learn its steps, and then with faults at those steps. */
+/**
+ * Runs each scenario without a fault to learn its injection points, and then with faults at those
+ * points.
+ */
 const matrix =
   (included: readonly Scenario[], stores: readonly StoreName[]): Suite =>
   async (world, options) => {
@@ -67,7 +70,7 @@ const matrix =
     return [...faultless, ...(await runner.run(chosen))];
   };
 
-/** The steps until the case was complete for the first time. */
+/** The injection points that a test case passed before its final redelivery of all messages. */
 function stepsOf({ history: { journal } }: Report): string[] {
   const end = journal.findIndex(({ is }) => is === 'redelivery');
   return entriesOf(journal.slice(0, end), 'step').map(({ step }) => step);
@@ -79,7 +82,10 @@ const caseOf = ({ revealedBy, fault }: Control): Case => ({
   ...(fault && { fault }),
 });
 
-/** Runs the case of each mistake and planted bug. A bug's case must also pass without the bug. */
+/**
+ * Runs the test case for each deliberate application mistake and each planted toolkit bug. A bug's
+ * test case must also pass without the bug.
+ */
 async function runControls(world: World) {
   await using runner = createRunner(world);
   const all = await runner.run([

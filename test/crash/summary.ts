@@ -26,7 +26,8 @@ export function summarize(
 ): Awaited<ReturnType<CrashTest>> {
   for (const report of reports) {
     const title = `${titleOf(report.case)} (${report.id})`;
-    // Concurrent writes may share a request, so a later run can have fewer steps.
+    // Concurrent writes may share a request, so a run can have fewer injection points than the run
+    // that listed them, and never reach its fault.
     if (report.case.fault && faultsOf(report).length === 0) console.log(`not reached: ${title}`);
     for (const { kind, text } of report.findings.slice(0, mostFindingsPrinted))
       console.log(`broken: ${title}: ${kind}: ${text}`);

@@ -7,17 +7,27 @@ import type { Report } from './trial.ts';
 import type { Worker } from './worker-process.ts';
 import type { World } from './world.ts';
 
-/** Many times what makes all workers busy. */
+/**
+ * The most bursts to publish for one fault. Far fewer are enough to put all workers under high
+ * load.
+ */
 const mostBursts = 20;
-/** After a crash, the messages of the next minute are claimed first (protocol 9.5). */
+/**
+ * How long to wait after a crash. For messages of the next minute, the toolkit goes back to
+ * recording keys before the handler's transaction (protocol section 9.5).
+ */
 const calmMs = leaseMs + 10_000;
 
 /**
- * Aims each fault at a run under a deferred claim. Time stands still until a worker holds such a
- * run, so the workers reach the toolkit's own threshold of commits per second on any machine.
+ * Injects each fault into a handler whose key is recorded only in its open transaction, which the
+ * toolkit does above a certain commit rate. The clock stands still until a worker has paused such a
+ * handler, so the workers reach that rate on any machine.
  */
 export function runBusyLoad(world: World, seed: number, laps: number): Promise<Report> {
-  /** The driver publishes as much as each fault needs, and adds it here for the checker. */
+  /**
+   * The publish calls so far, for the checker. The test publishes as many messages as each fault
+   * needs, so this list grows during the run.
+   */
   const published: Operation[] = [];
   const scenario: Scenario = {
     name: 'busy load',
@@ -42,7 +52,10 @@ export function runBusyLoad(world: World, seed: number, laps: number): Promise<R
     trial.journal.write({ is: 'ended', operation: id, outcome: 'committed' });
   }
 
-  /** @returns the first worker that holds a deferred run */
+  /**
+   * Publishes bursts until a worker pauses a handler whose key is recorded only in its transaction.
+   * @returns that worker
+   */
   async function feedUntilHeld(fleet: Fleet, topic: string): Promise<Worker> {
     const { trial, workers } = fleet;
     const { id, journal } = trial;
@@ -54,7 +67,8 @@ export function runBusyLoad(world: World, seed: number, laps: number): Promise<R
     for (const worker of workers) await worker.call('hold', id);
     for (let bursts = 1; bursts <= mostBursts; bursts++) {
       await publishBurst(fleet, topic);
-      // The other messages may wait for time: for a retry, a full batch or their turn in a stream.
+      // A quarter of the messages is enough. The others may be waiting for the clock: for a retry,
+      // a full batch or their turn in a stream.
       const isFed = () => journal.read('effect').length - effects >= (bursts * burstSize) / 4;
       await until(`the workers handle ${topic}`, () => holder() !== undefined || isFed());
       await world.untilIdle([id]);

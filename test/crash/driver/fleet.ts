@@ -6,18 +6,21 @@ import { openTrial, type Report, type Trial } from './trial.ts';
 import type { Worker } from './worker-process.ts';
 import type { World } from './world.ts';
 
-/** The workers that compete for one trial on Postgres. */
+/** The worker processes that compete for the messages of one test run on Postgres. */
 export type Fleet = {
   readonly trial: Trial;
-  /** A successor takes the place of a killed worker. */
+  /** The current workers. A killed worker is replaced by a new one in this list. */
   readonly workers: readonly Worker[];
-  /** Completes a fault whose step the victim has reached. A cut needs nothing more. */
+  /**
+   * Carries out a fault once `victim` has stopped at the fault's injection point. A connection
+   * fault needs no action here.
+   */
   inject(victim: Worker, fault: Fault): Promise<void>;
 };
 
 /**
  * Starts the workers, runs `meetFaults`, and then lets the workers finish.
- * @throws Error after a timeout or the crash of a worker, once it has printed the store's state
+ * @throws Error after a timeout or an unplanned worker crash. The store's state is printed first
  */
 export async function runFleet(
   world: World,
@@ -48,7 +51,8 @@ export async function runFleet(
       );
       await resume();
     } else if (kind === 'server kill') {
-      // Any other step races with the crash, but a held run must not commit first.
+      // Usually the worker resumes first, to race with the server's crash. A handler that is paused
+      // just before COMMIT resumes only afterwards, so that it cannot commit first.
       if (step !== heldStep) await resume();
       await cluster.crash();
       await resume();

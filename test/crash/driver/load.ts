@@ -6,7 +6,10 @@ import type { Report } from './trial.ts';
 import type { Worker } from './worker-process.ts';
 import type { World } from './world.ts';
 
-/** Several workers compete for a random workload on Postgres, and meet one fault after another. */
+/**
+ * Runs a random workload on Postgres with several competing workers, and injects one fault after
+ * another.
+ */
 export function runLoad(
   world: World,
   seed: number,

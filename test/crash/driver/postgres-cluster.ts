@@ -11,7 +11,10 @@ const applicationTables = `
 
 export type Cluster = Awaited<ReturnType<typeof startCluster>>;
 
-/** The Postgres server of a run, and its faults. What it opens is closed with `stack`. */
+/**
+ * Starts the Postgres server of a test run, and returns functions that inject server faults.
+ * Disposing of `stack` closes everything.
+ */
 export async function startCluster(stack: AsyncDisposableStack) {
   const start = async (more?: { readonly standbyOf: string }) => {
     const server = await startPostgresServer({ settings, ...more });
@@ -30,7 +33,10 @@ export async function startCluster(stack: AsyncDisposableStack) {
     url: () => primary.url,
     /** Sends SIGKILL to the server, and starts it again on the same data. */
     crash: () => primary.restart(),
-    /** Does what the server's idle timeout would do, if the server followed manual time. */
+    /**
+     * Ends a worker's idle transactions, as Postgres's idle timeout would if it followed the test's
+     * manual clock.
+     */
     endIdleTransactions: (worker: string) =>
       query(
         `SELECT pg_terminate_backend(pid) FROM pg_stat_activity

@@ -2,11 +2,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ackDeadlineSeconds, type Report, type Trial } from './trial.ts';
 import type { World } from './world.ts';
 
-/** Twice the slowest recovery, which is the poll of an idle relay. */
+/**
+ * Gives up after this long without progress. It is twice the slowest recovery, which is the poll
+ * interval of an idle outbox relay.
+ */
 const giveUpAfterMs = 30 * 60_000;
-/** Ends a wait in which something keeps happening, such as an effect that repeats for ever. */
+/**
+ * The most clock advances in one wait. This ends a wait that never becomes quiet, for example
+ * because a message is handled again and again.
+ */
 const mostTicks = 2_000;
-/** Firestore's client pauses in real time before it repeats a transaction, and then seems idle. */
+/**
+ * How long to wait for an unfinished call. Firestore's client pauses in real time before it retries
+ * a transaction, and its worker seems idle during that pause.
+ */
 const openAttemptWaitMs = 1_000;
 
 const progressOf = (trials: Iterable<Trial>): number =>
@@ -15,9 +24,10 @@ const progressOf = (trials: Iterable<Trial>): number =>
   ).length;
 
 /**
- * The longer nothing has happened, the further time moves at once. It moves slowly while a request
- * is blocked, because the server may only be slow. With a backlog, a tick is shorter than the ack
- * deadline, because no worker could ack a delivery that begins and expires within one tick.
+ * How far to advance the clock in one step. The longer nothing has happened, the larger the step.
+ * Steps are small while a request is blocked, because the server may only be slow. With a backlog,
+ * a step is shorter than the ack deadline, because no worker could ack a delivery that begins and
+ * expires within one step.
  */
 function tickMsOf(quietMs: number, hasBlockedRequests: boolean, hasBacklog: boolean): number {
   const seconds = Math.max(Math.floor(quietMs / 2_000), 1);
@@ -26,8 +36,9 @@ function tickMsOf(quietMs: number, hasBlockedRequests: boolean, hasBacklog: bool
 }
 
 /**
- * Moves time until each trial has met the condition, or until nothing happens any more.
- * @returns the trials that have not met the condition
+ * Advances the clock until each running test case (`Trial`) meets the condition, or until nothing
+ * happens any more.
+ * @returns the test cases that have not met the condition
  */
 export async function advanceUntil(
   world: World,
@@ -62,14 +73,15 @@ export async function advanceUntil(
 }
 
 /**
- * Lets the workers complete each trial and every attempt that they have begun, delivers every message
- * again, closes the connections and checks the history. An incomplete trial gets no second delivery,
- * which could hide a loss.
+ * Finishes the running test cases: lets the workers complete all work and every call that they have
+ * begun, redelivers every message, closes the connections and checks the results. A test case with
+ * incomplete work gets no redelivery, because that could hide a lost message.
  */
 export async function finish(world: World, trials: readonly Trial[]): Promise<Report[]> {
   const redelivered = new Set<Trial>();
   const incomplete = await advanceUntil(world, trials, async (trial) => {
-    // Attempts are read first, so that the check of completion sees whatever they have committed.
+    // Looks for unfinished calls first, so that the completion check that follows sees whatever
+    // those calls have committed.
     const hasOpenAttempts = trial.openAttempts().length > 0;
     if (!(await trial.isComplete())) return false;
     if (hasOpenAttempts) return sleep(openAttemptWaitMs, false);

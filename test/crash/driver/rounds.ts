@@ -5,7 +5,10 @@ import { openTrial, type Report, type Trial } from './trial.ts';
 import type { Worker } from './worker-process.ts';
 import type { World } from './world.ts';
 
-/** The cases of a round share their processes, so that one signal serves all of them. */
+/**
+ * Test cases run in groups (rounds) that share worker processes, so that one kill or freeze serves
+ * all cases of the group.
+ */
 const casesPerRound = 40;
 
 function interruptionOf({ fault }: Case) {
@@ -14,15 +17,16 @@ function interruptionOf({ fault }: Case) {
 }
 
 /**
- * A stopped case's timers fire until the last case of its round has stopped, which would turn its
- * freeze into a partition. So scenarios, which differ in length, do not share a freeze.
+ * Test cases with the same result here may share worker processes. A process is frozen only once
+ * all its cases have reached their fault. Until then, the timers of the waiting cases still fire,
+ * which resembles a partition. Scenarios differ in length, so each gets its own freeze.
  */
 const roundOf = (given: Case): string =>
   given.fault?.kind === 'freeze' ? `freeze in ${given.scenario.name}` : interruptionOf(given);
 
-/** Runs cases with at most one fault each. */
+/** Runs test cases that have at most one fault each. */
 export function createRunner(world: World, planted?: Sources) {
-  /** The survivors of earlier rounds. */
+  /** Worker processes that survived earlier test cases, and can be reused. */
   const idle: Worker[] = [];
 
   async function start(trials: readonly Trial[], meetsFaults: boolean): Promise<Worker> {
@@ -53,10 +57,12 @@ export function createRunner(world: World, planted?: Sources) {
         if (trial.case.fault?.kind === 'kill and flush Redis') await trial.store.flushRedis?.();
       await startSuccessor();
     } else if (interruption === 'freeze' || interruption === 'partition') {
-      // The request at which the victim has stopped arrives after the successor has done the work.
+      // The interrupted worker's pending request reaches its server only after a replacement worker
+      // has done the work.
       await world.without(victim, interruption, async () => {
         await startSuccessor();
-        // Only effects must be complete, because Pub/Sub keeps sending copies to the victim.
+        // Only requires that every message was handled. Acks may be missing, because Pub/Sub keeps
+        // sending copies to the interrupted worker.
         for (const trial of await advanceUntil(world, trials, (trial) => trial.isComplete()))
           if (await trial.lacksEffects()) notTakenOver.add(trial.id);
       });
@@ -77,7 +83,8 @@ export function createRunner(world: World, planted?: Sources) {
     async run(cases: readonly Case[]): Promise<Report[]> {
       const reports: Report[] = [];
       const groups = Map.groupBy(cases, roundOf);
-      // Kills come last, so that the other rounds need no new workers.
+      // Test cases that kill their worker run last, so that the earlier ones can reuse their
+      // workers.
       const kills = groups.get('kill') ?? [];
       groups.delete('kill');
       for (const group of [...groups.values(), kills])

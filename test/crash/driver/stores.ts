@@ -5,7 +5,9 @@ import type { Case } from '../case.ts';
 import type { Rows } from '../checker.ts';
 import type { World } from './world.ts';
 
-/** The driver's access to the data of a case. No fault of a worker affects it. */
+/**
+ * Access to a test case's data from the controlling process. Faults of workers do not affect it.
+ */
 export type StoreAccess = {
   url(): string;
   rows(): Promise<Rows>;
@@ -13,7 +15,7 @@ export type StoreAccess = {
   unfinished(): Promise<string[]>;
   /** Describes what the work may be waiting for, after a timeout. */
   describe?(): Promise<string[]>;
-  /** For a store that does not follow manual time. */
+  /** Ages the records of a store that does not follow the test's manual clock. */
   advance?(ms: number): Promise<unknown>;
   flushRedis?(): Promise<unknown>;
   close?(): Promise<unknown>;
@@ -80,7 +82,10 @@ async function firestoreAccess({ emulator }: World, projectId: string): Promise<
   };
 }
 
-/** The age of a Redis record is the part of its TTL that has passed, so a shorter TTL ages it. */
+/**
+ * A Lua script that ages all Redis records. The toolkit derives a record's age from its remaining
+ * TTL, so the script shortens the TTLs.
+ */
 const ageRecords = `for _, key in ipairs(redis.call('KEYS', '*')) do
   redis.call('PEXPIRE', key, redis.call('PTTL', key) - ARGV[1])
 end`;

@@ -24,7 +24,7 @@ const subscriptionOptions = {
 };
 let trials = 0;
 
-/** One run of one case, in a project of its own. */
+/** Sets up one run of one test case, in its own project. */
 export async function openTrial(world: World, given: Case) {
   const { emulator, pubsub } = world;
   const { scenario } = given;
@@ -78,8 +78,8 @@ export async function openTrial(world: World, given: Case) {
   }
 
   /**
-   * Describes the attempts that living workers have not finished. Such an attempt can still commit,
-   * even if a successor has ended its operation.
+   * Describes the application calls that living workers have begun but not finished. Such a call
+   * can still commit, even if a replacement worker has already finished the same operation.
    */
   function openAttempts(): string[] {
     return openHosts().flatMap(({ name }) => {
@@ -100,7 +100,10 @@ export async function openTrial(world: World, given: Case) {
     unfinished,
     openAttempts,
     topicPath,
-    /** Call it before the workers close, which frees their locks. Only the first stall is kept. */
+    /**
+     * Records the store's state after a timeout; only the first record is kept. Call this before
+     * the workers close, because closing frees their locks.
+     */
     async recordStall(): Promise<readonly string[]> {
       if (stall.length === 0) stall = (await store.describe?.()) ?? [];
       return stall;
@@ -109,7 +112,9 @@ export async function openTrial(world: World, given: Case) {
       hosts.push(worker);
       await worker.call('open', { ...given, id, journalPath, url: store.url() }, poolSize);
     },
-    /** Whether no work is left, and no message or retried dead letter still waits for its effect. */
+    /**
+     * Whether no work is left, and every expected message and retried dead letter has been handled.
+     */
     isComplete: async () =>
       (await unfinished()).length === 0 &&
       !check(await history()).some(({ kind }) => kind === 'lost' || kind === 'dead letter'),
@@ -127,7 +132,10 @@ export async function openTrial(world: World, given: Case) {
     },
     close: () => Promise.all(openHosts().map((worker) => worker.call('close', id))),
     isClosed: () => openHosts().length === 0,
-    /** Ends the trial. @param leftOver the work that the workers have failed to finish */
+    /**
+     * Ends the test case, and returns its report.
+     * @param leftOver the work that the workers have failed to finish
+     */
     async report(leftOver: readonly string[]): Promise<Report> {
       const stuck = [...leftOver, ...openHosts().map(({ name }) => `${name} does not close`)];
       const final = await history();

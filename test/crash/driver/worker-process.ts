@@ -23,7 +23,8 @@ export function forkWorker(name: string, env: NodeJS.ProcessEnv, planted: Source
       serialization: 'advanced',
     },
   );
-  // A frozen worker would not notice the end of the driver.
+  // The worker must be killed explicitly: if it is frozen, it would not notice that its parent
+  // process has ended.
   const kill = () => void child.kill('SIGKILL');
   const exited = once(child, 'exit').finally(onExit(kill));
   const pending = new Map<number, (result: unknown) => void>();

@@ -14,13 +14,13 @@ import { forkWorker, type Worker } from './worker-process.ts';
 
 export type World = Awaited<ReturnType<typeof openWorld>>;
 
-/** The servers and workers of a run, and the manual time that they share. */
+/** Starts the servers and workers of a test run, and the manual clock that they share. */
 export async function openWorld(stack: AsyncDisposableStack, seed: number, keepsJournals: boolean) {
   const folder = mkdtempSync(join(tmpdir(), 'ptk-crash-'));
   if (keepsJournals) console.log(`journals in ${folder}`);
   else stack.defer(() => rmSync(folder, { recursive: true }));
 
-  // Time must not wait for a task that was dispatched to a stopped worker.
+  // Advancing the clock must not wait for a Cloud Tasks request that was sent to a stopped worker.
   const time = { ...manualTime(), track: <T>(work: Promise<T>) => work };
   const emulator = await startEmulator({ time, faults: { seed, rules: [] } });
   stack.defer(emulator.close);
@@ -49,7 +49,10 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
       await worker.call('setTime', time.nowMs());
       return worker;
     },
-    /** Runs `work` without a worker whose cases have stopped. A freeze stops the whole process. */
+    /**
+     * Runs `work` while `worker` is unavailable. Its test cases must already have stopped at their
+     * faults. With `freeze`, the whole process is suspended too.
+     */
     async without(worker: Worker, how: 'freeze' | 'partition', work: () => Promise<unknown>) {
       if (how === 'freeze') worker.freeze();
       awaySinceMs.set(worker, time.nowMs());
@@ -60,7 +63,7 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
     },
     /**
      * Waits until the workers can do nothing more at the current time.
-     * @param receivingIds the trials whose deliveries may still be in transit
+     * @param receivingIds the ids of the test cases whose deliveries may still be in transit
      */
     async untilIdle(
       receivingIds: readonly string[] = [],
@@ -69,7 +72,7 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
       const blocked = await inRunningWorkers((worker) => worker.call('untilIdle', receivingIds));
       return { hasBlockedRequests: blocked.includes(true) };
     },
-    /** Every clock shows the new time before a worker's timer fires. */
+    /** Advances all clocks. Every process has the new time before any worker's timer fires. */
     async advance(ms: number): Promise<void> {
       const nowMs = time.nowMs() + ms;
       await inRunningWorkers((worker) => worker.call('setTime', nowMs));

@@ -20,7 +20,7 @@ async function findingsOf(more?: Partial<Case>) {
   return report?.findings;
 }
 
-/** Pub/Sub ignores every ack, until the test ends or calls the result. */
+/** Makes Pub/Sub ignore every ack, until the test ends or calls the returned function. */
 function dropAcks(): () => void {
   const restore = () => void world.emulator.faults.replace([]);
   world.emulator.faults.replace([{ kind: 'drop-ack', probability: 1 }]);
@@ -71,13 +71,14 @@ test.each([
       { scenario, store, fault: { kind: faultKind, step, count: 1 } },
     ]);
     expect(report?.findings).toEqual([]);
-    // The successor gives the operation up, and then the interrupted worker commits it.
+    // The replacement worker reports the outcome as unknown, and then the interrupted worker
+    // commits.
     const ends = entriesOf(report?.history.journal ?? [], 'ended');
     expect(ends.map(({ outcome }) => outcome)).toEqual(['unknown', 'committed']);
   },
 );
 
-/** @returns a function for the lines that are printed until the test ends */
+/** @returns a function that returns the lines printed so far; capturing ends with the test */
 function capturePrinted(): () => string[] {
   const log = vi.spyOn(console, 'log').mockImplementation(() => {});
   onTestFinished(() => log.mockRestore());

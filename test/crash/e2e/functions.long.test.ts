@@ -94,8 +94,8 @@ async function publishAll(
 }
 
 /**
- * Triggers a sweep, as the scheduler does every minute. Only a sweep recovers a message if one copy
- * was acked while the process that held the other copy died.
+ * Triggers the search for stuck messages (the sweep), as the scheduler does every minute. Only a
+ * sweep recovers a message if one copy was acked while the process that held the other copy died.
  */
 const swept = async () => {
   await fetch(`${fifo.url}/sweep`, { method: 'POST' });
@@ -154,7 +154,7 @@ describe('functions/fifo and kill -9', () => {
     };
     const message = testMessage({ messageId: '2', data: Buffer.from('b'), attributes });
     const nowMs = system.clock.nowMs();
-    // Parks the message directly, because a delivery would also drain the parked messages.
+    // Stores the waiting message directly, because a delivery would also run the stored messages.
     await store.park({
       consumer: 'c',
       stream: 'forgotten',

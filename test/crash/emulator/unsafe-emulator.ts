@@ -7,14 +7,20 @@ import { listen } from '../../../src/emulator/listen.ts';
 import { createPubsubEmulator } from '../../../src/emulator/pubsub/service.ts';
 import { createTasksEmulator } from '../../../src/emulator/tasks/service.ts';
 
-/** A persistent emulator with one protection removed: the control run of the crash test. */
+/**
+ * A persistent emulator with one safeguard removed. The crash test runs it to prove that it would
+ * detect the resulting data loss.
+ */
 const { values } = parseArgs({
   options: {
     'data-dir': { type: 'string', default: '' },
     without: { type: 'string', default: '' },
   },
 });
-/** More than the load can have in flight, and far fewer than are confirmed before a kill. */
+/**
+ * The batch size exceeds the writes that the load can have in flight, and is far below the number
+ * that are confirmed before a kill.
+ */
 const documentsPerBatch = 30;
 
 const weakened: Readonly<Record<string, (journal: Journal) => Journal>> = {

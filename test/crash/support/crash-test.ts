@@ -14,10 +14,10 @@ const mostLines = 20;
 const isStall = (line: string): boolean => line.startsWith('timeout in ');
 
 /**
- * Runs `npm run test:crash -- NAME` in processes of its own. The driver takes its seed from the
- * inherited `TEST_SEED`.
+ * Runs `npm run test:crash -- NAME` in separate processes, which take their seed from the inherited
+ * `TEST_SEED`.
  *
- * @throws Error where it finds something lost, repeated or not caught
+ * @throws Error if a message was lost or repeated, or a deliberate defect was not detected
  */
 export async function crashFigures(
   name: string,
@@ -40,7 +40,10 @@ export async function crashFigures(
   return figures;
 }
 
-/** Runs a sample of a suite's cases. A step is sometimes not reached, but most faults must happen. */
+/**
+ * Runs a sample of a suite's test cases. A case sometimes does not reach its fault, but most faults
+ * must happen.
+ */
 export async function sampleFigures(name: string, size: number): Promise<CrashFigures> {
   const figures = await crashFigures(name, `--sample=${size}`);
   const faults = Object.values(figures.faults).reduce((sum, count) => sum + count, 0);

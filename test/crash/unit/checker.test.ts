@@ -21,7 +21,10 @@ const began = (operation: string): Entry => ({
 });
 const committed = (operation: string): Entry => ({ is: 'ended', operation, outcome: 'committed' });
 
-/** Effects in this order, with the sequence numbers 1, 2, 3, … by first appearance. */
+/**
+ * Journal entries for handled messages, one for each letter of `ids`. Sequence numbers are 1, 2, 3,
+ * … in order of first appearance.
+ */
 const effectsOf = (subscription: string, ids: string) =>
   [...ids].map((id, place) => ({
     is: 'effect' as const,
@@ -39,13 +42,16 @@ type Changes = Partial<Pick<History, 'journal' | 'store' | 'publishedKeys'>> & {
   readonly operations?: readonly Operation[];
   readonly rows?: Partial<Rows>;
   readonly scenario?: Partial<History['scenario']>;
-  /** The end of the journal, in place of the effects of `ids`. */
+  /** If set, the journal ends with these entries, instead of those generated from `ids`. */
   readonly effects?: readonly Entry[];
 };
 
 const named = (...names: string[]) => subscriptions.filter(({ name }) => names.includes(name));
 
-/** `one` commits a and b, then `two` commits c, and `three` rolls back d. */
+/**
+ * Runs the checker on a history in which the messages `ids` were handled. By default, operation
+ * `one` commits messages a and b, then `two` commits c, and `three` rolls back d.
+ */
 function findingsOf(subscription: string, ids: string, changes: Changes = {}): string[] {
   const {
     journal = [began('one'), committed('one'), began('two'), committed('two')],
@@ -119,7 +125,7 @@ const kill = {
   atMs: 100_000,
 } as const;
 
-/** The entry happens after the second effect. */
+/** Runs the checker with `entry` inserted in the journal after the second handled message. */
 const findingsWith = (entry: Entry, subscription = plain, ids = 'abbc', changes?: Changes) => {
   const effects: Entry[] = effectsOf(subscription, ids);
   return findingsOf(subscription, '', { ...changes, effects: effects.toSpliced(2, 0, entry) });

@@ -9,7 +9,7 @@ import { clock } from './time.ts';
 
 export type Application = Awaited<ReturnType<typeof openApplication>>;
 
-/** One case in one worker: a `connect` with clients of its own. */
+/** Sets up one test case in one worker: a toolkit instance with its own clients. */
 export async function openApplication(deployment: Deployment, worker: string, poolSize: number) {
   const { id: projectId, scenario } = deployment;
   const journal = openJournal(deployment.journalPath);

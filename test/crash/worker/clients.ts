@@ -8,14 +8,18 @@ import type { PostgresProxy } from './proxy.ts';
 import type { Steps } from './steps.ts';
 import { beginRequest } from './time.ts';
 
-// Adds steps to the real clients, through the options that those clients offer.
+// Adds fault injection points ("steps") to the real clients, through the options that those clients
+// offer.
 
-/** Statistics and the registry, whose writes no guarantee depends on. */
+/** Matches the writes of statistics and service registrations, on which no guarantee depends. */
 const bookkeeping = /services|duplicates|lateness|releases/;
 
 type FirestoreWrite = { readonly update?: { readonly name: string }; readonly delete?: string };
 
-/** For example `Publish`, or `write cursors+dedup` with the collections of a Firestore commit. */
+/**
+ * Names a gRPC call: for example `Publish`, or `write cursors+dedup` for a Firestore commit to
+ * those two collections.
+ */
 function nameOfCall({ methodDefinition: { path }, argument }: CallProperties<unknown, unknown>) {
   const writes: readonly FirestoreWrite[] = Object(argument).writes ?? [];
   const collections = writes
@@ -78,11 +82,12 @@ export function grpcWithSteps(
 export const redisWithSteps = (client: RedisClient, { around }: Steps): RedisClient => ({
   isOpen: true,
   eval: (...args) => around('Redis script', () => client.eval(...args)),
-  // The steps must not depend on which scripts the server has cached.
+  // Always reports a script cache miss, so that the sequence of Redis calls does not depend on
+  // which scripts the server has cached.
   evalSha: () => Promise.reject(new Error('NOSCRIPT')),
 });
 
-/** For example `COMMIT` or `UPDATE dedup`. */
+/** A short name for an SQL statement, for example `COMMIT` or `UPDATE dedup`. */
 function nameOfStatement(text: string): string | undefined {
   const [boundary] = /\bCOMMIT$/.exec(text) ?? /^BEGIN/.exec(text) ?? [];
   if (boundary) return boundary;

@@ -7,7 +7,10 @@ import { clock, runTimers, setTime, untilIdle } from './time.ts';
 
 export type Commands = ReturnType<typeof createCommands>;
 
-/** What the driver can ask of a worker. One worker hosts many cases, because processes are costly. */
+/**
+ * The commands that the controlling process can send to a worker. One worker hosts many test cases,
+ * because processes are costly.
+ */
 export function createCommands(worker: string) {
   Object.assign(system.clock, clock);
   const applications = new Map<string, Application>();
@@ -30,10 +33,12 @@ export function createCommands(worker: string) {
       application.steps.begin();
     },
     arm: (id: string, fault: Fault) => applicationOf(id).steps.arm(fault),
-    /** Holds the next run under a deferred claim, until `release`. */
+    /**
+     * Pauses the next handler whose key is recorded only in its open transaction, until `release`.
+     */
     hold: (id: string) => applicationOf(id).hold.begin(),
     release: (id: string) => applicationOf(id).hold.release(),
-    /** Continues after the step at which the case has stopped. */
+    /** Resumes a test case that has stopped at its fault injection point. */
     resume: (id: string) => applicationOf(id).steps.resume(),
     /** Starts or continues this worker's share of the publishers. */
     publish(id: string, share = 0, shares = 1): void {
@@ -42,7 +47,10 @@ export function createCommands(worker: string) {
         if (index % shares === share) void runPublisher(application, operations);
     },
     redirect: (id: string, port: number) => applicationOf(id).database.redirect?.(port),
-    /** Closing may need time to pass, so the journal tells when it has ended. */
+    /**
+     * Starts closing without waiting, because closing may need the clock to advance. A journal
+     * entry reports the end.
+     */
     close(id: string): void {
       void applicationOf(id).close();
       applications.delete(id);

@@ -25,7 +25,10 @@ export type ApplicationDatabase<T = unknown> = {
   /** Reads a total, waits for `work`, and writes the total plus one. */
   increment?(transaction: T, name: string, work: () => Promise<void>): Promise<void>;
   runFailingStatement?(transaction: T): Promise<unknown>;
-  /** Only under a deferred claim does a handler see its own key as done (protocol 9.5). */
+  /**
+   * Whether the key was recorded inside the handler's transaction instead of before it. Only in
+   * that case does the handler see its own key as done (protocol section 9.5).
+   */
   isDeferred?(transaction: T, consumer: string, key: string): Promise<boolean>;
   /** Cuts the connection of a transaction at its next statement. */
   cut?(transaction: T, how: Cut): void;
@@ -90,7 +93,8 @@ async function openPostgres(parts: Parts): Promise<ApplicationDatabase<pg.PoolCl
     schema: id,
     connections: Math.min(poolSize, 5),
     listen: scenario.listen,
-    // The server measures this timeout in real time, so the driver ends idle transactions instead.
+    // Effectively disabled. Postgres measures this timeout in real time, so the test ends idle
+    // transactions itself, by its manual clock.
     idleTransactionTimeoutMs: 3_600_000,
   });
   const database: typeof real = {

@@ -10,7 +10,7 @@ type Context = {
   send?(message: Outgoing & { readonly topic: string }): Promise<unknown>;
 };
 
-/** More than the planned failures and the faults of a run can use up. */
+/** More attempts than the planned failures and the injected faults of a test run can use up. */
 const attempts = 50;
 let calls = 0;
 
@@ -49,7 +49,8 @@ function handlerOf(application: Application, subscription: Subscription) {
     const work = () => pause(clock, Math.max(...bodies.map(({ workMs = 0 }) => workMs)));
     const makeEffects = async () => {
       await steps.pass('before effect');
-      // A transaction must be safe without this check.
+      // Only a handler without a transaction checks its abort signal. A transaction must be safe
+      // without that check.
       if (!transaction) signal.throwIfAborted();
       const shared = {
         is: 'effect',
@@ -78,7 +79,8 @@ function handlerOf(application: Application, subscription: Subscription) {
     if (mistake === 'an effect outside the transaction')
       await database.transaction((other) => database.mark(other, call));
     else await database.mark(transaction, call);
-    // The body differs in each call, so a message from a call that rolled back is a conflict.
+    // The body differs in each call. If a rolled-back call did send its message, the same key would
+    // arrive with different content, and be reported as a conflict.
     for (const { id, stream } of subscription.sends ? bodies : [])
       await send?.({
         topic: sentTopic,
@@ -86,7 +88,8 @@ function handlerOf(application: Application, subscription: Subscription) {
         ...(stream && { stream: `sent-${stream}` }),
       });
     await (subscription.serializable ? database.increment?.(transaction, name, work) : work());
-    // A run that fails as planned would not show what a fault has done to it.
+    // Only a call that will succeed may be paused for a fault. A planned failure would hide what
+    // the fault has done.
     if (bodies.every(({ failures, fate }) => !failures && !fate))
       await hold.pass({ transaction, call, consumer: name, key: (messages[0] as Delivered).key });
     return failAsPlanned(application, subscription, bodies, transaction);

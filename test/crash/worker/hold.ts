@@ -17,12 +17,18 @@ type Run = {
   readonly key: string;
 };
 
-/** Keeps the transaction of one deferred run open, so that the driver can aim a fault at it. */
+/**
+ * Keeps one handler's transaction open, so that the test can inject a fault into it. Only a handler
+ * whose key is recorded inside its transaction, instead of before it, is chosen.
+ */
 export type Hold = {
   begin(): void;
-  /** Lets the held run continue to `heldStep`, or stops looking for a run. */
+  /**
+   * Lets the paused handler continue to just before its COMMIT, or stops waiting for a handler to
+   * pause.
+   */
   release(): void;
-  /** The last call of a handler that is about to succeed. */
+  /** A handler calls this just before it returns successfully. The call may pause the handler. */
   pass(run: Run): Promise<void>;
 };
 
@@ -39,7 +45,7 @@ export function createHold({ database, journal, steps, worker }: Parts): Hold {
     },
     async pass({ transaction, call, consumer, key }) {
       const isDeferred = isWanted && (await database.isDeferred?.(transaction, consumer, key));
-      // Another run may have been held during the query.
+      // Checks `isWanted` again, because another handler may have been paused during the query.
       if (!isDeferred || !isWanted) return;
       isWanted = false;
       journal.write({ is: 'held', worker, call });

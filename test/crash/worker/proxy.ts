@@ -5,7 +5,10 @@ import { clock } from './time.ts';
 
 /** The start of ReadyForQuery, which the server sends when it has finished a statement. */
 const readyForQuery = Buffer.from([0x5a, 0, 0, 0, 5]);
-/** A silence outlasts all timeouts of the toolkit. Then the connection is reset, as by keepalive. */
+/**
+ * How long a connection drops packets, which is longer than all timeouts of the toolkit. Then the
+ * connection is reset, as TCP keepalive would do.
+ */
 const silenceMs = 90_000;
 
 export type PostgresProxy = Awaited<ReturnType<typeof startProxy>>;

@@ -88,7 +88,8 @@ async function perform(application: Application, attempt: Attempt): Promise<Resu
     case 'skip': {
       const { name } = scenario.subscriptions[0] as Subscription;
       const outcome = await ptk.streams.skip(name, stream, 1);
-      // A killed command holds the stream until its lease expires.
+      // A refusal is an error only while the message is not yet skipped: an earlier `skip` whose
+      // worker was killed holds the stream until its lease expires.
       if (outcome.kind === 'refused' && (await ptk.streams.status(name, stream)).last === 0)
         throw new Error(outcome.reason);
       return resultOf(true);
@@ -96,7 +97,10 @@ async function perform(application: Application, attempt: Attempt): Promise<Resu
   }
 }
 
-/** What an error tells the caller. Only `ptk.transaction` promises to know. */
+/**
+ * What an error says about whether the operation committed. Only the errors of `ptk.transaction`
+ * promise that information.
+ */
 function outcomeOf({ kind }: Operation, error: unknown): Result['outcome'] {
   if (error === plannedRollback) return 'rolled back';
   const { committed } = Object(error);
@@ -104,7 +108,7 @@ function outcomeOf({ kind }: Operation, error: unknown): Result['outcome'] {
   return committed ? 'committed' : 'rolled back';
 }
 
-/** Whether the situation that an operation waits for has come. */
+/** Whether an operation's precondition is met, such as a dead letter to retry. */
 async function isDue({ ptk, journal }: Application, { kind, bodies, wave = 0 }: Operation) {
   if (kind === 'retry dead letters') return (await ptk.deadLetters.count()) > 0;
   if (kind === 'skip') return (await ptk.streams.blocked()).length > 0;

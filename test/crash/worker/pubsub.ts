@@ -7,10 +7,13 @@ import { grpcWithSteps } from './clients.ts';
 import type { Steps } from './steps.ts';
 import { beginTransfer } from './time.ts';
 
-// Ack deadlines expire in manual time, but deliveries and acks travel in real time. This client keeps
-// its worker busy while they travel.
+// Ack deadlines expire by the test's manual clock, but deliveries and acks travel in real time.
+// This client marks its worker as busy while they travel, so that the clock does not advance.
 
-/** A worker would seem idle while its client collects acks. The toolkit's pulls use this class too. */
+/**
+ * Sends acks without batching them, because a worker would seem idle while its client collects
+ * acks. The toolkit's subscribers use this class too.
+ */
 class PubSubWithoutAckDelay extends PubSub {
   override subscription(...args: Parameters<PubSub['subscription']>) {
     const subscription = super.subscription(...args);
@@ -24,7 +27,10 @@ class PubSubWithoutAckDelay extends PubSub {
 export function openPubSub({ id, latency }: Deployment, steps: Steps) {
   const streams = new Set<Duplex>();
 
-  /** Each request of these calls, even a keepalive, gets one response that has no messages. */
+  /**
+   * Tracks the pull, ack and deadline requests that are in transit. Each such request, even a
+   * keepalive, gets exactly one response without messages.
+   */
   function trackTransfers({
     call,
     methodDefinition,

@@ -6,9 +6,10 @@ export type Steps = ReturnType<typeof createSteps>;
 type CutConnection = (how: Cut) => void;
 
 /**
- * A step is the moment before or after something changes outside the process. At the step of a
- * fault the case stops: no request leaves and no response arrives, until the driver kills the
- * process or resumes the case. Reads wait too, but have no name, because they change nothing.
+ * Tracks the fault injection points ("steps") of a test case. A step is the moment before or after
+ * something changes outside the process. At the step of a fault the test case stops: no request
+ * leaves and no response arrives, until the process is killed or the case is resumed. Reads wait
+ * too, but are not steps, because they change nothing.
  */
 export function createSteps(journal: Journal, worker: string) {
   const armed = new Set<{ readonly fault: Fault; left: number }>();
@@ -35,7 +36,7 @@ export function createSteps(journal: Journal, worker: string) {
 
   return {
     pass,
-    /** Sends a request between two steps. */
+    /** Sends a request, with a fault injection point before it and another after it. */
     async around<T>(name: string | undefined, send: () => Promise<T>, cut?: CutConnection) {
       await pass(name && `before ${name}`, cut);
       try {
@@ -44,14 +45,16 @@ export function createSteps(journal: Journal, worker: string) {
         await pass(name && `after ${name}`);
       }
     },
-    /** Call it after the startup, whose requests are not steps. */
+    /**
+     * Enables fault injection. Call this after startup, so that no fault hits a startup request.
+     */
     begin(): void {
       hasBegun = true;
     },
     hasBegun: () => hasBegun,
     isStopped: () => stop !== undefined,
     arm: (fault: Fault) => void armed.add({ fault, left: fault.count }),
-    /** Also cancels a stop that the case has not reached. */
+    /** Resumes the test case, and cancels any planned stop that it has not reached yet. */
     resume(): void {
       for (const trap of armed) if (!isCut(trap.fault.kind)) armed.delete(trap);
       stop?.resolve();

@@ -2,14 +2,20 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
 
-// The manual time of a worker. The driver moves it only while the workers are idle, so the toolkit
-// runs with its default leases and timeouts, however fast or slow the machine is.
+// The manual clock of a worker. The controlling process advances it only while the workers are
+// idle, so the toolkit can run with its default leases and timeouts on a machine of any speed.
 
-/** Shorter timers only gather calls or spread retries, and run in real time. */
+/** Timers shorter than this run in real time. They only batch calls or add jitter to retries. */
 const shortestManualMs = 50;
-/** If no request starts or ends for this long, the open requests wait for a lock or for time. */
+/**
+ * If no request starts or ends for this long, the open requests are assumed to be blocked, waiting
+ * for a lock or for the manual clock.
+ */
 const blockedAfterMs = 200;
-/** A request may only seem blocked, so its server gets this much real time before each tick. */
+/**
+ * A request that seems blocked may only be slow, so its server gets this much real time before each
+ * advance of the clock.
+ */
 const stillBlockedAfterMs = 100;
 const pollMs = 10;
 const mostPolls = 50;

@@ -2,8 +2,8 @@ import type { Database } from '../../../src/shared/backends/store/database.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 
 /**
- * The usual mistake of an outbox: its relay reads only entries that are not older than the newest
- * one that it has seen.
+ * Plants a common outbox bug: the relay remembers the newest entry that it has seen, and ignores
+ * older entries from then on.
  */
 export function withWatermark<Transaction>(database: Database<Transaction>): Database<Transaction> {
   return {
