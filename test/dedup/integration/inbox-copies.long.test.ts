@@ -81,7 +81,8 @@ describe('copies of one message at the inbox', () => {
         ...system.clock,
         after(delayMs, run) {
           if (delayMs >= shortestTimeoutMs) return system.clock.after(delayMs, run);
-          // Each back-off lasts until the winner has committed, however busy the machine is.
+          // Makes each back-off last until the winning transaction has committed, however busy the
+          // machine is.
           pausesMs.push(delayMs);
           void won.opened.then(run);
           return () => {};

@@ -85,8 +85,8 @@ describe.each(Object.keys(stores) as (keyof typeof stores)[])('dedup on %s', (na
     const deliverers = workers(stores[name](), async (message) => {
       const race = raceOf(message);
       race.runs += 1;
-      // Half of the handlers wait until every other copy has its verdict. The rest finish while
-      // other copies are still claiming.
+      // Half of the handlers wait until every other copy of their message has been acked or nacked.
+      // The rest finish while other copies are still trying to claim the key.
       if (Number(message.messageId) % 2 === 0) await race.allOthers.opened;
       race.isDone = true;
     });

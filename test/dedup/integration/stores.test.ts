@@ -52,8 +52,8 @@ function testDedupOn(name: keyof typeof stores): void {
       verdicts.push({ kind, beforeDone: !isDone });
     });
     await entered.opened;
-    // The other nine workers return their verdicts now. Copies in the running worker wait for the
-    // handler to finish.
+    // The copies in the other nine workers are acked or nacked now. Copies in the worker that runs
+    // the handler wait for it to finish.
     await expect.poll(() => verdicts.length).toBeGreaterThanOrEqual(45);
     isDone = true;
     hold.open();

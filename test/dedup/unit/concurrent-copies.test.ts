@@ -32,8 +32,8 @@ describe('a duplicate that arrives while this process handles the message', () =
       hold.opened.then(() => ({ paid: 10 })),
     );
     const both = [deliver(keyed(), context()), deliver(keyed(), context())];
-    // The copy queries the store as soon as the handler returns, so it may find the claim still
-    // open.
+    // The duplicate queries the store as soon as the handler returns, so it may find the key not
+    // yet marked as done.
     hold.open();
     expect(await Promise.all(both)).toEqual([ack('processed'), ack('duplicate')]);
     expect(seen).toMatchObject([{ isKept: true, value: { paid: 10 } }]);

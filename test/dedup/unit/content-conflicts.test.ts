@@ -10,7 +10,10 @@ import { gate } from '../../support/time/manual-system.ts';
 const published = (data: string, attributes: Message['attributes'] = {}, messageId = '1') =>
   testMessage({ messageId, data, attributes: { 'ptk-key': 'k', order: '7', ...attributes } });
 
-/** Handles `first`, then returns the verdict's reason for `second`, which has the same key. */
+/**
+ * Handles `first`, and then `second`, which has the same key. Returns the reason of the second
+ * result, such as `duplicate`.
+ */
 async function secondAfter(
   first: Message,
   second: Message,

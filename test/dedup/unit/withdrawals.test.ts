@@ -4,7 +4,7 @@ import { endIfWithdrawn } from '../../../src/shared/dedup/withdrawals.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { claim, dedupRecord, storedRecord } from '../../support/data/dedup-records.ts';
 
-/** The claim of a message, after any earlier lease has ended. */
+/** The dedup record that a message writes to claim its key, after any earlier lease has expired. */
 function claimed(before: DedupRecord, fingerprint: string): DedupRecord {
   const decision = decideClaim(storedRecord(before, 1_000), { ...claim, fingerprint });
   if (decision.kind !== 'run') throw new Error(`the claim is refused as ${decision.kind}`);
