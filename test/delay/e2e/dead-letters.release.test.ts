@@ -17,7 +17,10 @@ const queue = `${project}/locations/local/queues/q`;
 const account = `tasks@${projectId}.iam.gserviceaccount.com`;
 const handlerLess = { DELAY_MODE: 'handler-less', RELEASE_ACCOUNT: account };
 
-/** A strict emulator with the topics of a delay function, each with a subscription of its name. */
+/**
+ * An emulator that enforces IAM, with the topics of a delay function. Each topic has a subscription
+ * of the same name.
+ */
 async function setUp() {
   const [port, releasePort] = [String(await freePort()), String(await freePort())];
   const emulator = await startEmulator({
@@ -97,7 +100,7 @@ test.each(searchSize({ usual: modes.slice(0, 1), search: modes }))(
     const [copy] = held('dead');
     expect(copy?.attributes).toMatchObject({ 'ptk-key': 'a', 'ptk-dead-reason': 'malformed' });
 
-    // The target is still not allowed.
+    // The message's target topic is still not allowed, so the retry ends as a dead letter again.
     expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
     await untilAcked();
     expect(await list()).toMatchObject([{ id: letter.id, state: 'dead' }]);
@@ -111,7 +114,7 @@ test.each(searchSize({ usual: modes.slice(0, 1), search: modes }))(
     const dueAtMs = Date.parse(copy?.attributes['ptk-origin-time'] ?? '') + 3_600_000;
     expect(emulator.tasks.pending()).toMatchObject([{ dueAtMs }]);
 
-    // The copies on the topic do not bring it back.
+    // Importing the copies from the dead-letter topic does not bring back the resolved dead letter.
     await run(['import', '--subscription', 'dead']);
     expect([await list(), held('dead')]).toEqual([[], []]);
   },
@@ -178,7 +181,8 @@ test.each(searchSize({ usual: releases.slice(0, 2), search: releases }))(
     expect(letter).toMatchObject({ key: 'a', consumer: '', reason: 'refused' });
 
     await createFinal();
-    // Without a ledger entry, a task does not name the final topic.
+    // If the delayed message has no database record, its task does not name the destination topic,
+    // so the command needs `FINAL_TOPIC`.
     const variables = ledger === 'ids' ? { FINAL_TOPIC: 'final' } : {};
     expect(await run(['retry', letter.id], variables)).toMatchObject({ published: 1 });
     expect(await list()).toEqual([]);

@@ -79,8 +79,8 @@ const isListening = () =>
   );
 
 /**
- * Advances time only while no release is running, so that a slow release keeps its lease. Returns
- * the pending tasks.
+ * Advances the clock only while no delayed message is being published, so that a slow publish keeps
+ * its lease. Returns the pending tasks.
  */
 async function pendingAfterBackoff() {
   if (emulator.tasks.dispatching() === 0) await time.advance(300);

@@ -30,7 +30,8 @@ const { emulator, backlog, tasks, connected, connectedAnew, waitingKeys, withQue
 
 const releases = [
   { by: 'a task', ...withQueue },
-  // On Firestore a connection to an emulator always has a queue.
+  // Postgres only: with Firestore, a toolkit instance on an emulator always has a Cloud Tasks
+  // queue, and so never uses a timer.
   ...(onPostgres ? [{ by: 'a timer', connected, connectedAnew }] : []),
 ];
 

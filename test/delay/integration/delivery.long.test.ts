@@ -71,8 +71,8 @@ describe.each<[string, Record<string, string>]>([
     const sentAtMs = time.nowMs();
     const messageId = await publish({ ...id, ...own, ...due(sentAtMs) }, body, 'o');
     await pass(0);
-    // A message in the ledger counts as delayed, even by 0 ms. Other messages are forwarded
-    // directly.
+    // A message with a database record counts as delayed, even by 0 ms. Other messages that are
+    // already due are forwarded directly.
     const count = id === ledgered ? { 'ptk-delay-count': '1' } : {};
     expect(await came()).toEqual([
       message(sentAtMs, { ...stampsOf(messageId, sentAtMs), ...count }),

@@ -131,7 +131,10 @@ describe('the last of three attempts', () => {
     'ptk-origin-id': '5',
     'ptk-origin-time': '2026-01-01T00:00:00Z',
   };
-  /** Opens a stack whose first `failures` publishes fail. The queue stops after three attempts. */
+  /**
+   * Starts the delay services with a publisher whose first `failures` calls fail. A task gets at
+   * most three attempts.
+   */
   const openFailing = async (failures: number, given: Partial<ReleaseParts> = {}) => {
     const { parser, statuses } = watchedDispatches();
     const release = {

@@ -23,7 +23,7 @@ const file = new URL('../../../terraform/firestore.indexes.json', import.meta.ur
 const shipped = checkIndexes(JSON.parse(readFileSync(file, 'utf8')));
 const { indexes = [] } = shipped;
 
-/** Every query of the ledger. */
+/** Every query of the store for delayed messages (the ledger). */
 const queries: Record<string, (ledger: DelayLedger) => Promise<unknown>> = {
   'the first page of a state': (ledger) => ledger.inState('pending', 10),
   'a further page of a state': (ledger) => ledger.inState('pending', 10, { dueAtMs: 5, key: 'k' }),
@@ -86,8 +86,8 @@ describe('terraform/firestore.indexes.json', () => {
     expect(await refusedBy(await databaseWithout('dueAt'))).toEqual(Object.keys(queries));
   });
 
-  // Firestore could merge the single-field indexes for two equality filters, but both fields are
-  // exempt from those.
+  // Firestore can serve two equality filters by merging single-field indexes, but those indexes are
+  // disabled for both fields, so the query needs a composite index.
   test('needs the index by topic: without it the delayed messages of a topic are neither listed nor counted', async () => {
     const askedOf = async (db: Firestore) => {
       const { inspect } = firestoreStore(db, system.clock);

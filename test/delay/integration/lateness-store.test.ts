@@ -19,7 +19,7 @@ const five = Date.parse('2026-01-01T05:00:00Z');
 
 describe.each<[string, () => LatenessStore]>([
   ['memory', memoryLatenessStore],
-  // `storeContract` runs this contract with the usual client.
+  // Firestore with the usual client is not listed, because `storeContract` already tests that.
   [
     'Firestore, by a second copy of its client',
     () => firestoreLatenessStore(second.db, `second-${++opened}-`),

@@ -49,7 +49,7 @@ async function put(ledger: DelayLedger, record: DelayRecord): Promise<string> {
 
 describe.each<[string, () => DelayLedger]>([
   ['memory', () => memoryDelayLedger(system.clock)],
-  // `storeContract` runs this contract with the usual client.
+  // Firestore with the usual client is already tested by `storeContract`.
   ...searchSize<[string, () => DelayLedger][]>({
     usual: [],
     search: [

@@ -25,7 +25,8 @@ const stores: [string, () => PayloadStore][] = [
   ],
 ];
 
-// `storeContract` runs this contract on Firestore with the usual client.
+// Most runs test only the first store, because `storeContract` already runs these tests on
+// Firestore with the usual client.
 describe.each(searchSize({ usual: stores.slice(0, 1), search: stores }))(
   'PayloadStore: %s',
   (_, open) => payloadStoreContract({ test }, open),

@@ -9,14 +9,20 @@ const { time, open } = await delayStacks();
 const batch = searchSize({ usual: 20, search: 50 });
 const cancels = searchSize({ usual: batch, search: 1_000 });
 const newTimes = searchSize({ usual: batch, search: 200 });
-/** Shorter than a call's timeout, because the clock also advances for the racing calls. */
+/**
+ * The messages' delay. It is shorter than a call's timeout, because advancing the clock to the due
+ * time also affects the racing calls.
+ */
 const dueMs = 500;
-/** The most event-loop turns that a racing call waits: about as many as a release takes. */
+/**
+ * The most event-loop turns that a racing call waits before it starts. Publishing a due message
+ * takes about this many.
+ */
 const turns = 300;
 
 /**
- * Races `call` against the release of each message. Returns the result of each call and the
- * messages that arrived. In each batch, one call is made before the release and one after it, so
+ * Races `call` against the publishing of each due message. Returns the result of each call and the
+ * messages that arrived. In each batch, one call is made before the publish and one after it, so
  * that both outcomes occur however the races end.
  */
 async function raced<Answer>(

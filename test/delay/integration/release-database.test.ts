@@ -15,7 +15,10 @@ const databases = await firestoreDatabases();
 const account = 'tasks@shop.iam.gserviceaccount.com';
 const later = { key: 'call', text: 'a', delayMs: 3_600_000 };
 
-/** Two databases as on Google Cloud: the default of `connect`, and the default of Terraform. */
+/**
+ * Sets up two databases, as on Google Cloud: the one that `connect` uses by default, and the one
+ * that the Terraform deployment uses by default.
+ */
 function setUp() {
   const [own, deployed] = [databases.open().client(), databases.open().client()];
   const schedule = vi.fn();

@@ -15,7 +15,8 @@ type Port = DelayTransactions<Transaction>;
 const databases = await firestoreDatabases();
 
 /**
- * `test/backends/firestore/integration/store.long.test.ts` runs the contract on the unbroken store.
+ * Opens a working store, which the tests below then break on purpose. The contract tests for the
+ * working store are in `test/backends/firestore/integration/store.long.test.ts`.
  */
 function open(): UnderTest {
   const { delays, delayTransactions, transaction } = firestoreStore(

@@ -19,7 +19,8 @@ describe('delayed messages without a queue', () => {
     return { ...emulator(), env: { ...env, ...more } } as never;
   };
   async function started() {
-    // The advance of time runs no work of a connection that does not relay.
+    // With `relay: false`, advancing the clock triggers no background work, so only `tick`
+    // publishes.
     const ptk = await connectedAnew({ emulator: withoutTasks(), cpu: 'requests', relay: false });
     await createSubscription(ptk, 'calls');
     const tickAfter = async (ms: number) =>
@@ -138,7 +139,9 @@ describe('delayed messages without a queue', () => {
   test('get their tasks from a process that was denied the tombstone of another topic', async () => {
     const { ptk } = await started();
     const neighbour = await deniedCalls();
-    // A publisher that cannot publish a tombstone leaves the task's mark to other processes.
+    // Replaces a delayed message from a process that is denied publishing the placeholder
+    // (tombstone) for the old one. The record that a task must be created is then left for other
+    // processes.
     const leaveMark = async (topic: string) => {
       const message = { id: topic, stream: topic, text: 'a', delayMs: minute };
       await ptk.publish(topic, message);

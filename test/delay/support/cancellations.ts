@@ -13,7 +13,10 @@ export const delayed = (key: string, more: Attributes = {}) => ({
 });
 export const cancellation = { 'ptk-key': 'cancel 1', 'ptk-cancel': 'call-17' };
 
-/** Messages are published `gapMs` apart, and delivered later by their index. */
+/**
+ * Creates test messages whose publish times are `gapMs` apart. The test then delivers them by
+ * index, in any order.
+ */
 export async function setUp(published: readonly Attributes[], gapMs = 1_000, parts = {}) {
   const world = setUpDelay(parts);
   const { clock, time } = world.system;

@@ -75,8 +75,8 @@ export function oneMessage({
 }
 
 /**
- * The body, key and time of each released message, and the remaining dead letters, tasks and ledger
- * entries.
+ * The body, key and time of each message that has arrived, and the remaining dead letters, tasks
+ * and database records of delayed messages.
  */
 export const outcomeOf = async ({ came, letters, pending, ledger }: DelayStack) => ({
   came: (await came()).map(({ data, attributes, atMs }) => [

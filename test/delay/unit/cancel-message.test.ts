@@ -26,7 +26,8 @@ test.each([
     ['second'],
   ],
 ])('in every order and with redeliveries, a cancellation %s', async (_, published, expected) => {
-  // A redelivery could repair what the first delivery got wrong, so each order also runs alone.
+  // Each order runs both with and without redeliveries, because a redelivery could repair what the
+  // first delivery got wrong.
   for (const gapMs of [0, 1_000])
     for (const order of ordersOf([...published.keys()]).flatMap((one) => [one, [...one, ...one]])) {
       const { deliver, releaseAll } = await setUp(published, gapMs);

@@ -1,8 +1,8 @@
 import { expect, test } from 'vitest';
 import { cancellation, delayed, ordersOf, setUp } from '../support/cancellations.ts';
 
-// A sequence lists what was published: M a message, R its replacement, and C their cancellation. A
-// letter that recurs is a repeat.
+// The tests describe what was published as a string: M is a message, R its replacement, and C their
+// cancellation. A character that occurs again is a duplicate publish.
 
 const instructions: Record<string, Record<string, string>> = {
   M: delayed('M'),
@@ -10,7 +10,10 @@ const instructions: Record<string, Record<string, string>> = {
   C: cancellation,
 };
 
-/** M and R are alike, so the first message is always M. */
+/**
+ * All strings of M, R and C of this length. M and R are interchangeable, so strings in which R
+ * comes before the first M are left out.
+ */
 const sequencesOf = (length: number): string[] =>
   length === 0
     ? ['']
@@ -18,7 +21,10 @@ const sequencesOf = (length: number): string[] =>
         [...(start.includes('M') ? 'MRC' : 'MC')].map((next) => start + next),
       );
 
-/** The rule of protocol 5.3. @returns the messages that are released */
+/**
+ * A reference model of the cancellation rule in protocol section 5.3.
+ * @returns the messages that should be published when they are due
+ */
 function model(sequence: string, order: readonly number[]): string[] {
   const arrived: number[] = [];
   const copiesOf = (letter: string | undefined) => arrived.filter((at) => sequence[at] === letter);
@@ -34,7 +40,10 @@ function model(sequence: string, order: readonly number[]): string[] {
   return isEnded ? [] : [sequence.charAt(latest)];
 }
 
-/** What follows from the rule, and does not depend on what has arrived when. */
+/**
+ * The messages that should be published, for the cases in which the result follows from the
+ * cancellation rule without simulating each arrival. Otherwise `undefined`.
+ */
 function expectedOf(sequence: string, order: readonly number[]): string[] | undefined {
   const last = sequence.replaceAll('C', '').slice(-1);
   if (last === '') return [];

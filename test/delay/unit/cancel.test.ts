@@ -283,8 +283,8 @@ describe('messages under one id', () => {
     ).toEqual([
       ['a', '5', 'replaced'],
       ['z', '4', 'superseded'],
-      // The release repeats this tombstone, because the process that replaced the message may have
-      // died before publishing it.
+      // The placeholder (tombstone) for the replaced message is published again at the due time,
+      // because the process that replaced the message may have died before publishing it.
       ['a', '5', 'replaced'],
       ['b', '6', undefined],
     ]);

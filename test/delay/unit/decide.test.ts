@@ -19,7 +19,7 @@ const publishTimeMs = 1_767_225_600_000;
 const day = 86_400_000;
 const rules: PlanRules = { defaultMs: 0, holdMs: 250, isLedgered: false };
 const delayed = (delayMs: number) => ({ 'ptk-delay-ms': String(delayMs) });
-/** The expected plan for a task that is due `dueMs` after the publish time. */
+/** The expected decision to create a task that is due `dueMs` after the publish time. */
 const task = (
   dueMs: number,
   scheduledForMs = dueMs,

@@ -12,8 +12,9 @@ const draft = { data: Buffer.from('x'), key: 'k' };
 const never = { id: 'order 7', at: '9999-12-31T00:00:00Z' };
 
 /**
- * Schedules an entry for the year 9999, and runs `firedHops` of its intermediate tasks, each
- * `lateDays` late. `asked` records the tasks that are looked up or removed afterwards.
+ * Schedules a message for the year 9999, which needs a chain of intermediate tasks (hops). Runs
+ * `firedHops` of them, each `lateDays` late. `asked` records the tasks that are looked up or
+ * removed afterwards.
  */
 async function setUp(firedHops: number, lateDays = 0) {
   const world = setUpDelay();
@@ -39,8 +40,8 @@ async function setUp(firedHops: number, lateDays = 0) {
 }
 
 /**
- * Sets up the same entry as version 0.1.0 left it, with hops of 25 days that all have the same
- * generation. The last hop is due in a day.
+ * Sets up the same delayed message as version 0.1.0 left it, with intermediate tasks (hops) 25 days
+ * apart that all have the same generation number. The last hop is due in a day.
  */
 async function setUpOld(hops: number) {
   const world = await setUp(0);

@@ -57,8 +57,8 @@ function twoProcesses() {
     (await Promise.all([call, time.runUntil(time.nowMs() + 1_000)]))[0];
   const [frozen, other] = [start('frozen'), start('other').toolkit];
   /**
-   * Starts a publish that is frozen during its first call, the look-up of its topic.
-   * @returns lets it finish
+   * Starts a publish whose process freezes during its first request, the lookup of the topic.
+   * @returns a function that lets the publish finish, and returns its outcome
    */
   const publishFrozen = () => {
     const result = Promise.allSettled([frozen.toolkit.publish('orders', reminder)]);

@@ -13,9 +13,9 @@ const draft = {
 const dueInMs = 20_000;
 
 /**
- * Schedules a message, runs `call` around its due time, and dispatches its tasks until they end.
- * One ledger write takes 11 s: the writer times out after 10 s, and the write is applied while a
- * release may still hold the entry.
+ * Schedules a message, runs `call` around its due time, and dispatches its tasks until none is
+ * left. One database write takes 11 s: the writer times out after 10 s, and the write is applied
+ * later, possibly while the message is being published.
  */
 async function raced<T>(late: number, callAtMs: number, call: (delays: Delays) => Promise<T>) {
   const kept = setUpDelay();

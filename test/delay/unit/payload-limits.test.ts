@@ -51,7 +51,7 @@ describe('a payload store that does not respond', () => {
     message: `the ${what} of a payload gave no answer within ${ms} ms`,
   });
 
-  // A payload here is 96 bytes larger than its data. The timeout grows by 10 s for each 4 MB.
+  // The stored payload is 96 bytes larger than the data. The timeout grows by 10 s for each 4 MB.
   test.each([
     [100_000, 10_000],
     [3_999_904, 10_000],

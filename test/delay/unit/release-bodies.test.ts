@@ -285,7 +285,8 @@ describe('a large message', () => {
     );
   });
 
-  // The key and origin attributes take 61 bytes, and 64 are reserved for those added on release.
+  // Of the 10 MB, the key and origin attributes take 61 bytes, and 64 bytes are reserved for the
+  // attributes that are added when the message is due.
   test.each([
     [9_999_875, 'scheduled'],
     [9_999_876, 'tooLarge'],

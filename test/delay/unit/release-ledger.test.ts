@@ -133,8 +133,8 @@ describe('a task whose ledger entry has changed', () => {
     async (which) => {
       const { only } = await setUp({ attributes: number });
       const other = setUpDelay();
-      // Each setup generates ids from its own counter. Scheduling another entry first gives `order
-      // 7` a different incarnation id.
+      // Each setup generates ids from its own counter. Scheduling another message first makes the
+      // internal id of `order 7` differ between the two setups.
       if (which !== 'none')
         for (const id of ['order 6', 'order 7'])
           await other.delays.schedule({ ...draft, key: 'l' }, { id, inMs: 5_000 });

@@ -91,7 +91,8 @@ test.each([
   ...['30 2 * JAN-MAR MON-FRI', '7/30 * * * *', '0 9 ? * 1-5', '0 9 15 * ?', '0 9 * ? *'],
   ...['@daily', '@weekly', '@hourly', '@yearly'],
   ...['* * * * * *', '*/2 * * * * *', '0 9 * * * *', '0 0 9 * * 1-5', '30 0 9 1 * 7'],
-  // Quartz reads these in the same way, or refuses them.
+  // No warning is needed for these patterns: the Quartz scheduler either reads them in the same
+  // way, or rejects them.
   ...['0 0 12 * * ?', '0 0/5 14 * * ?', '0 15 10 ? * *', '0 15 10 * * ? *', '0 0 9 1/1 * ? *'],
   ...['0 15 10 L * ?', '0 0 9 ? * MON-FRI', '0 0 9 ? * mon-fri *', '0 0 9 ? * FRI#3'],
   ...['0 0 9 ? * */2', '0 0 9 ? * MON/2', '0 0 9 ? * 1-7', '0 0 9 ? * 1,2,3,4,5,6,7'],

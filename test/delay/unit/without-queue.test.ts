@@ -19,7 +19,7 @@ test('a worker with a queue publishes the delayed messages that were stored with
 test('several workers publish each delayed message once, also if one dies meanwhile', async () => {
   const { start, settled, advance, keys } = virtualService();
   const [dying, publisher] = [start(withoutQueue), start(withoutQueue)];
-  // The newest worker is the owner of the delayed messages.
+  // `dying` subscribes last, which makes it the worker responsible for publishing delayed messages.
   for (const { ptk } of [publisher, start(withoutQueue), dying])
     await settled(ptk.subscribe('orders', () => {}));
   const all = Array.from({ length: 12 }, (_, index) => `m${index}`);
