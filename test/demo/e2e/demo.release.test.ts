@@ -44,7 +44,7 @@ describe('demo', { timeout: 600_000 }, () => {
   });
 
   test('control: without fifo there are effects out of order, and it says so', async () => {
-    // Delayed messages are overtaken even without faults.
+    // No faults are needed: later messages overtake the delayed ones anyway.
     const { code, demo } = await runDemo('--without', 'fifo', '--chaos', '0');
     expect(demo.duplicatesInjected).toBe(0);
     expect(demo.outOfOrder).toBeGreaterThan(0);

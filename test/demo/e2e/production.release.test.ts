@@ -21,7 +21,7 @@ test('in production mode, with faults and a kill -9, every webhook has its effec
   expectSurvivedFaults(summaryOf(output), webhooks);
 
   expect(lines).toContain('export PTK_EMULATOR_MODE=production');
-  // Production mode is strict, and only a strict emulator records permissions.
+  // Production mode enforces IAM, and only then does the emulator record the permissions used.
   const host = /PUBSUB_EMULATOR_HOST=(\S+)/.exec(output)?.[1];
   expect((await fetch(`http://${host}/permissions`)).status).toBe(200);
 });

@@ -1,4 +1,6 @@
-/** Loaded first by the demo's process, which then finds only the first ten kinds of webhook. */
+/**
+ * Preloaded into the demo's process, to cut its sample data down to the first ten kinds of webhook.
+ */
 
 import { createRequire } from 'node:module';
 

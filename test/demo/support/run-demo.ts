@@ -8,8 +8,8 @@ const cli = fileURLToPath(new URL('../../../dist/src/cli/main.js', import.meta.u
 const sample = new URL('./demo-sample.ts', import.meta.url).href;
 
 /**
- * The number of webhooks, and Node's arguments. The long tier runs the whole demo, so the tests of
- * its flags use a sample, with twice the rate of faults.
+ * The number of webhooks, and the arguments for Node. The long tests already run the whole demo, so
+ * the tests of its flags use a sample of the webhooks, with twice the rate of faults.
  */
 export const { webhooks, demoArgs } = searchSize({
   usual: {

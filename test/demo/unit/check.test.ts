@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { checkEffects, type Effect } from '../../../demo/check.ts';
 
-/** An effect of stream `s`, committed at the given ms. */
+/** The record of a handled message of stream `s`, committed at `committedMs`. */
 const effect = (
   key: string,
   seq: number,
