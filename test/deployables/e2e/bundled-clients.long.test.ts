@@ -50,7 +50,7 @@ function tasksAt(load: Load, address: string) {
 
 test('Firestore answers every write of a burst, for which its pool opens and closes connections', async () => {
   const db = firestoreAt(bundled, emulator.firestore.address);
-  // A connection takes 100 concurrent calls.
+  // One connection carries 100 concurrent calls, so 350 writes make the client open more.
   const writes = await Promise.allSettled(
     Array.from({ length: 350 }, (_, index) => db.doc(`burst/${index}`).create({ index })),
   );
@@ -149,8 +149,8 @@ test('a failed call has the same status, details and caller stack as with the in
 });
 
 /**
- * A bundled module has another `__dirname`. After an upgrade, check each new line: its files may
- * need a copy, as those of Cloud Tasks do.
+ * Bundling changes a module's `__dirname`. If a dependency upgrade adds a line that uses it, check
+ * whether the files that it reads must be copied to the bundle, as those of Cloud Tasks are.
  */
 test('only known lines of the bundles depend on their folder', () => {
   const lines = readdirSync(folder, { recursive: true, encoding: 'utf8' })
@@ -163,7 +163,7 @@ test('only known lines of the bundles depend on their folder', () => {
     // For gRPC's load reports and its channelz service, which the deployables do not use.
     expect.stringContaining('/proto/xds'),
     expect.stringContaining('/proto`'),
-    // Cloud Tasks.
+    // This line belongs to the Cloud Tasks client.
     'var dirname = __dirname;',
   ]);
 });

@@ -35,7 +35,8 @@ describe.each(variants.slice(0, searchSize({ usual: 2, search: variants.length }
       expect(await storedIn(ptk, 'retries').count()).toBeGreaterThan(0);
 
       await ptk.subscriptions.resume('billing');
-      // Without a queue, only a push runs what is stored, so traffic must continue.
+      // Without a Cloud Tasks queue, stored messages run only when a push arrives, so the test
+      // keeps publishing.
       const traffic = async () =>
         queue === 'with' || ptk.publish('orders', { key: `other-${Date.now()}`, text: '' });
       await publish('d');

@@ -42,7 +42,7 @@ test('the fifo function joins a stream that is older than its subscription', asy
     { FIFO_GAP_TIMEOUT_MS: '1000', FIFO_SWEEP_AFTER_MS: '1000' },
     {
       beforeSubscription: (early) => early.publish('orders', { key: 'a', stream: 's', text: '' }),
-      // The function waits this long for the earlier message to be pushed.
+      // The ack deadline is also how long the function waits for the missing first message.
       ackDeadlineSeconds: 10,
     },
   );

@@ -53,7 +53,8 @@ describe.each(['dedup', 'fifo'] as const)('the %s function', (name) => {
 
     expect(await ptk.deadLetters.retry({})).toBe(1);
     await expect.poll(async () => (await sweep()) && calls.length, { interval: 200 }).toBe(4);
-    // The next consumer of a forwarded message has passed its sequence number.
+    // The retried message is forwarded without its sequence number, because a downstream consumer
+    // has already moved past that number.
     expect(calls.at(-1)).toHaveProperty('ptk-key', 'refused');
     expect(calls.at(-1)).not.toHaveProperty('ptk-seq');
   });

@@ -286,7 +286,7 @@ describe('functions/fifo', () => {
     answers = [500];
     expect(await post(fifo.url, numbered(3))).toBe(500);
     expect(await post(fifo.url, numbered(4))).toBe(204);
-    // The back-off after the first attempt.
+    // The redelivery is refused, because the back-off after the first attempt has not ended.
     expect(await post(fifo.url, numbered(3))).toBe(429);
     await time.advance(1_000);
     expect(await post(fifo.url, numbered(3))).toBe(204);

@@ -16,7 +16,7 @@ test('a route runs large retries and parked messages within its memory, and refu
       if (!isUp) return 503;
       bytes += sizes.get(key) ?? 0;
       mostBytes = Math.max(mostBytes, bytes);
-      // Other calls can start during these round trips.
+      // Keeps this call busy for a while, so that other calls can overlap with it.
       for (let reads = 0; reads < 20; reads++) await ptk.deadLetters.count();
       bytes -= sizes.get(key) ?? 0;
       done.push(key);
@@ -29,7 +29,7 @@ test('a route runs large retries and parked messages within its memory, and refu
     sizes.set(key, size);
     return publish(key, attributes, '', Buffer.alloc(size));
   };
-  // Only Postgres parks more than a megabyte.
+  // Only Postgres can store a waiting message of more than a megabyte.
   const parkedBytes = onPostgres ? 6 * megabyte : megabyte;
   const streams = ['a', 'b'];
   for (const stream of streams)
@@ -41,7 +41,7 @@ test('a route runs large retries and parked messages within its memory, and refu
   isUp = true;
   await Promise.all(streams.map((stream) => send(`${stream} 1`, 1, numbered(stream, 1))));
   await expect.poll(() => done).toHaveLength(sizes.size);
-  // One retry and one parked message fit together.
+  // The memory budget admits one retry and one out-of-order message at a time.
   expect(mostBytes).toBeLessThan(12.1 * megabyte);
   expect(done.filter((key) => key.startsWith('a'))).toEqual(['a 1', 'a 2', 'a 3']);
 

@@ -54,7 +54,7 @@ test('the function sends a cached OIDC token to its sink, and to nothing else', 
   validSeconds = 240;
   expect([await push(), calls.splice(0)]).toEqual([204, [withToken(0)]]);
 
-  // That token expires soon, so it is replaced, once.
+  // The first token expires soon, so the next pushes must fetch exactly one new token.
   validSeconds = 3_600;
   expect(await Promise.all([push(), push(), push()])).toEqual([204, 204, 204]);
   expect([await push(), calls.splice(0)]).toEqual([204, Array(4).fill(withToken(1))]);

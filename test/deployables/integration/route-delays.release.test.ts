@@ -12,12 +12,15 @@ import { type Answer, numbered, sinkFunctions } from '../support/sink-functions.
 const time = manualTime();
 const { prepared, backlog, emulator } = sinkFunctions({ time });
 const hourMs = 3_600_000;
-/** A wake-up's time is rounded up. */
+/** Extra time to allow for a wake-up task, whose schedule time is rounded up. */
 const wakeUpMs = 10_000;
 const inAnHour = { 'ptk-delay-ms': String(hourMs) };
 const untilStored = () => expect.poll(() => backlog('billing')).toBe(0);
 
-/** A route in this process, whose clock moves only while no task is running. */
+/**
+ * Runs the `route` function in this process, on a clock that advances only while no task is
+ * running.
+ */
 async function route(answer: Answer, variables = {}) {
   const setup = await prepared(answer, variables, { isOrdered: true, maxDeliveryAttempts: 100 });
   const runtime = openRuntime(configOf('route', setup.settings), {
@@ -63,7 +66,7 @@ test('stored messages and parked streams obey SINK_CONCURRENCY', async () => {
   let [open, mostOpen] = [0, 0];
   const slowly: Answer = async () => {
     mostOpen = Math.max(mostOpen, ++open);
-    // Other calls can start during these round trips.
+    // Keeps this call busy for a while, so that other calls can overlap with it.
     for (let reads = 0; reads < 5; reads++) await ptk.deadLetters.count();
     open -= 1;
     return 204;

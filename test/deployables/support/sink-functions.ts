@@ -89,7 +89,7 @@ export function sinkFunctions(options: Pick<EmulatorOptions, 'time'> = {}) {
     return { ptk, port, settings, publish, calls, deliveryAttempts, keys, sweep };
   }
 
-  /** Also starts the built function. */
+  /** Calls `prepared`, and then starts the built function as a process. */
   async function deployed(name: 'dedup' | 'fifo' | 'route', ...given: Parameters<typeof prepared>) {
     const { port, settings, ...others } = await prepared(...given);
     const startInstance = async (more = {}) => {

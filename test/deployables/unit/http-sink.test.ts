@@ -64,7 +64,10 @@ const post = async (status: number, headers = {}, idempotencyKey = 'k', keyForm 
   });
 };
 
-/** A sink of its own, whose certificate is trusted until the test ends. */
+/**
+ * Starts a separate HTTP or HTTPS server as the sink. Its certificate is trusted until the test
+ * ends.
+ */
 async function sinkOver(protocol: string, listener: RequestListener) {
   const [key = '', cert = ''] = ['named-key', 'named'].map((name) =>
     readFileSync(new URL(`../../support/servers/redis-tls/${name}.pem`, import.meta.url), 'utf8'),

@@ -8,7 +8,10 @@ const numbered = (stream: string, seq: number) => ({
   'ptk-epoch': '1',
 });
 
-/** A fifo function in virtual time, whose tasks call it. Its sink takes `sinkMs` for large data. */
+/**
+ * Runs the `fifo` function on a simulated clock, and sends its Cloud Tasks tasks back to it. Its
+ * destination (the sink) takes `sinkMs` for a large message.
+ */
 async function deployed({ concurrency = 20, sinkMs = 3_000, hasQueue = true } = {}) {
   const service = virtualService({
     ordering: false,

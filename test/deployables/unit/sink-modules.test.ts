@@ -17,7 +17,10 @@ beforeAll(async () => {
   return () => rm(folder, { recursive: true });
 });
 
-/** The status and the dead letters of a push to a function without dedup, with this module sink. */
+/**
+ * Pushes one message to a function that has no deduplication and delivers to this module. Returns
+ * the HTTP status and the dead letters.
+ */
 async function resultOf(name: string, text: string) {
   await writeFile(join(folder, `${name}.mjs`), text);
   const settings = {

@@ -12,7 +12,10 @@ import {
 } from '../../../tools/scripts/terraform-hcl.ts';
 import { allowedSettings } from '../../../tools/scripts/terraform-settings.ts';
 
-/** Terraform deploys no Redis Cluster, and names the secret in place of the URL of Postgres. */
+/**
+ * The settings that Terraform never sets. It deploys no Redis Cluster, and it passes the name of a
+ * secret instead of the Postgres URL.
+ */
 const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL'];
 
 const configurations = await readConfigurations();
@@ -48,7 +51,7 @@ describe('Terraform', () => {
     const there = [...configurations.keys()].flatMap(
       (file) => /^modules\/(\w+)\//.exec(file)?.[1] ?? [],
     );
-    // Users call the module `library` themselves.
+    // No Terraform file calls the module `library`, because users call it themselves.
     expect([...new Set([...called, 'library'])].sort()).toEqual([...new Set(there)].sort());
     expect([...new Set(there)].sort()).toEqual(
       [
