@@ -31,8 +31,8 @@ function setUp() {
       documentOf,
       system,
       log: silentLog,
-      // Exceeds the number of events in any test here. Each conflict means that another event was
-      // applied.
+      // More tries than any test here has events. That is enough, because each conflict means that
+      // another event was applied.
       options: { conflictTries: 40 },
     });
   return {
