@@ -42,7 +42,8 @@ test.concurrent.for(searchSize({ usual: ['newest'], search: ['newest', 'oldest']
           value.replace('127.0.0.1', 'emulators.test'),
         ]),
       ),
-      // A search for credentials would reach this test's server, and no other.
+      // If the client searched for credentials, it would contact this test's own fake metadata
+      // server.
       GCE_METADATA_HOST: `127.0.0.1:${(metadata.address() as AddressInfo).port}`,
       METADATA_SERVER_DETECTION: 'ping-only',
       ...longProbe,

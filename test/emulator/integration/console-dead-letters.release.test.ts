@@ -42,7 +42,7 @@ async function conflict() {
 describe('dead letters, from their page', () => {
   test('are grouped by reason, source and consumer, and stay where they are', async () => {
     const { letters, pages } = await conflict();
-    // The form offers the dead-letter subscription.
+    // The form already has the dead-letter subscription selected.
     const fetched = await pages.press('dead-letters', 'Fetch up to 50');
     expect(fetched.text).toContain('1 letter fetched from\ndead-letters\n');
     expect(fetched.text).toContain('billing\nconflict\n1 letter.');

@@ -116,7 +116,7 @@ describe('a delayed message, from its page', () => {
       text: 'creates the topic and the queue',
     });
     await setup.close();
-    // Otherwise the release would create its topic again.
+    // Without `create: false`, publishing the due message would create its topic again.
     const ptk = await connected({ projectId: setup.projectId, create: false });
     await ptk.publish('calls', {
       key: 'call-17',
@@ -182,7 +182,8 @@ describe('a delayed message, from its page', () => {
     },
   );
 
-  // Postgres keeps these tasks itself, and has no queue to pause.
+  // Firestore only: Postgres schedules delayed messages itself, and has no Cloud Tasks queue to
+  // pause.
   if (!onPostgres)
     test('has no "Due now" while its queue is paused, and an old button names the queue', async () => {
       const { ptk, id, pages } = await delayedCall();

@@ -238,7 +238,10 @@ describe('App Engine tasks', () => {
   const unavailable: RequestListener = (_, response) => response.writeHead(503).end();
   const disconnect: RequestListener = ({ socket }) => socket.destroy();
 
-  /** Dispatches a task, whose first attempt goes to an app that always fails, for several hours. */
+  /**
+   * Creates a task whose first attempt goes to an app that always fails, and then advances the
+   * clock by four hours. A second app, registered with `scope`, may get the retries.
+   */
   async function retryBeside(scope: AppEngineScope, fail: RequestListener, database?: string) {
     const failing = createServer(fail).listen(0, '127.0.0.1');
     onTestFinished(() => failing.close().closeAllConnections());

@@ -43,7 +43,7 @@ async function pushing(settings: object = {}) {
   };
 }
 
-/** The pause after three nacks in a row. */
+/** How long the emulator pauses push delivery after three nacks in a row. */
 const firstPauseMs = 199;
 
 test('the push window starts at three, grows with acks and shrinks with a nack', async () => {

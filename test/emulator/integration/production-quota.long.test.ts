@@ -16,7 +16,7 @@ async function spent(options: EmulatorOptions) {
     await emulator.close();
   });
   const names = await worker(raw);
-  // Without a connection, so that thousands of calls take milliseconds.
+  // Calls the gRPC handlers directly, so that thousands of calls take milliseconds.
   const handlers: Record<string, Handler> = {};
   emulator.pubsub.register({ addService: (_, more) => void Object.assign(handlers, more) });
   const request = { topic: names.topic };

@@ -121,7 +121,8 @@ describe('the tables', () => {
       if (code !== status.PERMISSION_DENIED && code !== status.UNIMPLEMENTED)
         passed.push(rpcNameOf(method));
     }
-    // An empty Listen request adds no target; a test below adds one.
+    // Only Listen succeeds without permissions, because an empty request watches nothing. A test
+    // below covers a Listen request with a target.
     expect(passed.filter((rpc) => !rpc.endsWith('.TestIamPermissions'))).toEqual([
       'Firestore.Listen',
     ]);

@@ -1,6 +1,6 @@
 /**
- * Loaded first by a process. It maps `emulators.test` to loopback, resolves no other name, and with
- * `CLIENTS=oldest` loads the oldest supported clients.
+ * Preloaded into a test process. It maps `emulators.test` to loopback and resolves no other name.
+ * With `CLIENTS=oldest`, it also loads the oldest supported clients.
  */
 
 import dns from 'node:dns';

@@ -2,7 +2,7 @@ import { expect, test } from 'vitest';
 import { listen } from '../../../src/emulator/listen.ts';
 
 test('an emulator does not reuse the port of a closed emulator of its process', async () => {
-  // Linux chooses free ports at random, and repeats some within this many.
+  // Linux chooses free ports at random, and would repeat a port within this many choices.
   const count = 600;
   const addresses = new Set<string>();
   for (let index = 0; index < count; index++) {

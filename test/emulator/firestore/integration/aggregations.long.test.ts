@@ -61,7 +61,8 @@ describe.each(firestoreTargets(emulator))('Firestore aggregations: $name', (targ
         ownOrder: 1100,
       });
 
-      // By the names of the fields, whatever the order of the aggregations.
+      // With several aggregations, `limit` takes the documents sorted by the aggregated fields in
+      // name order (`x`, then `y`), whatever the order of the aggregations.
       const several = all.limit(2).aggregate({
         y: AggregateField.sum('y'),
         x: AggregateField.average('x'),

@@ -117,7 +117,7 @@ describe('Firestore.Listen on the wire: embedded', () => {
     const heartbeat = started.mock.calls.findIndex(([, everyMs]) => everyMs === 45_000);
     for (let beat = 0; beat < 2; beat++) started.mock.calls[heartbeat]?.[0]();
     expect(emulator.documentReads()).toBe(reads);
-    // The change marks the end of the heartbeats.
+    // Commits a change, which must arrive directly after the two heartbeats.
     await commit(set('c/a', 1));
     expect(await listen.next(2)).toEqual(['NO_CHANGE', 'NO_CHANGE']);
     expect(await listen.next(2)).toEqual(['changed c/a for 2', 'NO_CHANGE']);

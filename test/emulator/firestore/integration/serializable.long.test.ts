@@ -26,7 +26,7 @@ afterEach(() => {
   time.close();
 });
 
-/** A repeatable read, whose result is compared as a string. */
+/** A read that the test can run again later. Its result is a string, for easy comparison. */
 type Question = (consistency: Consistency) => { readonly answer: string; readonly begun: Buffer };
 
 function documentQuestion(id: number): Question {

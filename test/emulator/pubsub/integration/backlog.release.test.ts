@@ -125,7 +125,7 @@ function world(mode: Mode) {
     });
   let backlog = create();
   const all: Delivery[] = [];
-  /** The number of deliveries that have not been reported to their consumer as settled. */
+  /** The number of deliveries that the subscriber still counts as outstanding. */
   let out = 0;
 
   const pull = async (most: number): Promise<readonly Delivery[]> => {
