@@ -55,7 +55,7 @@ test.each([false, true])(
     await ptk.publish('orders', numbered(5, { stream: 's' }));
     await eventually(() => backlog('orders')).toBe(0);
     isBroken = false;
-    // Runs the parked messages before it resolves.
+    // `resume` runs the stream's waiting messages before it resolves.
     await ptk.streams.resume('orders', 's');
     expect(got).toEqual(['1', '2']);
     subscribed.resume();

@@ -11,7 +11,7 @@ const conflicting = { key: 'paid', stream: 'order-17', text: 'other data' };
 const coded = (code: string) => Object.assign(new Error('of the user'), { code });
 
 /**
- * Handles the stream `paid, shipped` with one attempt each.
+ * Handles a stream of two messages, `paid` and `shipped`, with one attempt each. `paid` fails.
  * @returns whether `paid` blocked the stream, or was given up so that `shipped` ran
  */
 async function fateOf(fail: Failing, transaction: boolean) {

@@ -105,6 +105,6 @@ test('failing renewals do not keep the process alive, even if several overlap', 
     if (worker.timers.size === 0) idleSeconds += 1;
   }
   expect(service.warnings).toContain('lease not renewed');
-  // The store's calls are timers too.
+  // Not all 60 seconds are free of timers, because the simulated store calls use timers too.
   expect(idleSeconds).toBeGreaterThan(50);
 });

@@ -8,7 +8,10 @@ const slot = {
   leaveUntil: (ready: Promise<unknown>) => ready.then(() => true),
 } as never;
 
-/** A memory in which these messages run, or wait if they find no room. */
+/**
+ * Creates a memory budget for message bodies, and requests room for these messages. Those that do
+ * not fit wait.
+ */
 function filledWith(...messages: ReturnType<typeof retry>[]) {
   const memory = createBodyMemory();
   const holds = messages.map((needs) => {

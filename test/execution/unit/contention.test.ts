@@ -6,7 +6,10 @@ import type { Hold } from '../../../src/shared/execution/job.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
-/** A consumer whose transactions take 50 ms. Of those that overlap on a document, the first commits. */
+/**
+ * A consumer whose transactions take 50 ms. If several overlap on one document, only the first
+ * commits.
+ */
 function consumer() {
   const system = manualSystem();
   const admission = createAdmission(system.clock);
@@ -38,7 +41,10 @@ function consumer() {
     seen[result === 'committed' ? 'commits' : 'nacks'] += 1;
     return result;
   };
-  /** Handles a backlog, 50 messages at a time. @returns how many transactions fit in a row in that time */
+  /**
+   * Handles a backlog of `count` messages, 50 at a time.
+   * @returns the time taken, in units of one transaction's duration
+   */
   const drain = async (count: number, documentOf: (n: number) => unknown) => {
     const sinceMs = system.clock.monotonicMs();
     let [next, endedAtMs] = [0, sinceMs];
@@ -82,7 +88,10 @@ test('full concurrency returns when the contention ends', async () => {
   expect([seen.mostOpen, executor.phaseOfClaim(true)]).toEqual([50, undefined]);
 });
 
-/** The limit is one, and a slow transaction is open. */
+/**
+ * A consumer that has lowered its concurrency limit to one after a conflict, and whose only slot is
+ * taken by a slow transaction.
+ */
 async function limited() {
   const world = consumer();
   const permit = (await world.executor.acquire([])) as Permit;

@@ -4,7 +4,7 @@ import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const names = (count: number) => Array.from({ length: count }, (_, index) => `m${index + 1}`);
 
-/** Workers whose periodic sweep is too rare to hide a lost timer. */
+/** Workers whose periodic search for due work is so rare that it cannot hide a lost timer. */
 function workers(handle: (name: string) => unknown) {
   const { start, advance, pause, settled, warnings } = virtualService({ redeliverMs: 100 });
   const calls: string[] = [];

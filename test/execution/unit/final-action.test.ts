@@ -16,7 +16,8 @@ const delayed = nackWithWait(waitFor(5_000));
 const delivery = { heldBy: 'subscription', isExpiring: false } as const;
 const head = { heldBy: 'run', hasFailed: true, attempt: 1 } as const;
 
-// Each row ends with the action, the verdict if the message is saved, and the verdict if it is not.
+// The string in each case lists the expected action, the ack or nack if storing the message
+// succeeds, and the ack or nack if storing it fails.
 test.each([
   ['a success', ack('processed'), {}, delivery, 'ack ack ack'],
   ['a failure', failed, {}, delivery, 'nack nack nack'],

@@ -3,12 +3,18 @@ import { retry } from '../../../src/entry/index.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const delayMs = 5_000;
-/** The calls to the store between a due time and the handler. */
+/**
+ * The lateness that still counts as on time. It allows for the store calls between a message's due
+ * time and the start of its handler.
+ */
 const onTimeMs = 600;
 const kinds = ['retry', 'delay'] as const;
 type Kind = (typeof kinds)[number];
 
-/** Workers with delays in the database. The newest is the owner, and the oldest gets each delivery. */
+/**
+ * Starts workers that keep delays in the database, without Cloud Tasks. The newest worker is
+ * responsible for the delayed messages, and the oldest gets every Pub/Sub delivery.
+ */
 async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
   let draws = 0;
   const service = virtualService({ route: () => 0, random: () => (++draws * 0.618034) % 1 });
@@ -61,7 +67,9 @@ async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
     runs,
     faulty,
     send,
-    /** The reads until all messages have run. */
+    /**
+     * Sends `count` messages, and returns the number of database reads until all of them have run.
+     */
     async readsOf(kind: Kind, count: number, gapMs: number) {
       const [before, total] = [reads(), runs.length + count];
       await send(kind, count, gapMs);
@@ -69,7 +77,7 @@ async function fleet(size: number, { handleMs = 0, concurrency = 10 } = {}) {
       expect(runs).toHaveLength(total);
       return reads() - before;
     },
-    /** How late one more message runs. */
+    /** Sends one more message, and returns how long after its due time it ran. */
     async lateMsOf(kind: Kind) {
       await this.readsOf(kind, 1, 0);
       return runs.at(-1)?.lateMs;

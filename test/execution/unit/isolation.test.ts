@@ -17,7 +17,10 @@ type Keyed = { readonly key: string };
 const keysOf = (input: Keyed | Keyed[]) => [input].flat().map(({ key }) => key);
 
 describe('retries that hang', () => {
-  /** @returns how long each of 20 healthy messages waited, beside 12 failing messages per name */
+  /**
+   * @returns how long each of 20 healthy messages waited, while each subscription in `names` also
+   * had 12 failing messages
+   */
   async function healthyWaits(options: object, hasStreams: boolean, names = ['orders']) {
     const service = virtualService({ connections: 4 });
     const { ptk } = service.start();
@@ -70,7 +73,10 @@ describe('under a dead-letter policy', () => {
     deadLetterPolicy: { deadLetterTopic: 'projects/shop/topics/dead', maxDeliveryAttempts: 5 },
   };
 
-  /** Slow handlers work off 30 messages, and workers die after five seconds. */
+  /**
+   * Lets slow handlers work through the messages. The first `kills` workers each die after five
+   * seconds.
+   */
   async function afterKills(kills: number, options: object, messages: object[]) {
     const service = virtualService({
       connections: 2,
@@ -125,7 +131,7 @@ describe('under a dead-letter policy', () => {
     ['a batch call in its stream', { batch: { size: 2 }, concurrency: 1 }, true],
   ])('a redelivery that waits for %s is stored', async (_, options, hasStreams) => {
     const { held, handled, nacked } = await afterKills(1, options, messagesOf('m', 30, hasStreams));
-    // Two messages are running.
+    // Only the two messages that are running may remain unacked.
     expect(held).toBeLessThanOrEqual(2);
     expect(nacked).toEqual([]);
     expect(handled.sort()).toEqual(sortedKeys(30));

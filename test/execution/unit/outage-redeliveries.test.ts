@@ -28,7 +28,7 @@ test.each([
   const service = virtualService({ hasDeadLetterPolicy: true, metadata });
   const { handled, handle } = slowHandler(service);
   const messages = keys.map((key) => ({ data: new Uint8Array(1), attributes: { 'ptk-key': key } }));
-  // Without a worker, this only uses the first delivery attempt.
+  // This worker is dead when the messages arrive, so it only uses up their first delivery attempt.
   const first = service.start();
   await service.settled(first.ptk.subscribe('orders', handle));
   first.isDead = true;
