@@ -1,4 +1,7 @@
-/** Groups that have more members than one view of a page may read. */
+/**
+ * Tests the console with groups of dead letters or blocked streams that are too large to read in
+ * one page load.
+ */
 
 import { expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
@@ -23,7 +26,10 @@ async function opened(path: string) {
   const ptk = await connectedAnew({ relay: false });
   await ptk.deadLetters.count();
   const { url } = await startConsole({ emulator: emulator(), project: ptk.projectId });
-  /** Refreshes until `isDone`. No view may read too much, or show a lower bound below 1,000. */
+  /**
+   * Reloads the page until `isDone`. No load may cost more than 300 reads, or show a count such as
+   * `500+` that is below 1,000.
+   */
   const refreshed = async (isDone: (page: PlainPage) => boolean): Promise<PlainPage> => {
     for (let views = 0; views < 20; views++) {
       const page = await fetchPage(url + path);
@@ -58,7 +64,7 @@ test.each(
   await plant(times(990, (n) => blocked(n, n % 10 === 0 ? 'RangeError' : 'TypeError')));
   expect((await refreshed(() => true)).texts('span', 'size')).toEqual(['…', '…']);
   expect(await sizes()).toEqual(['891', '99']);
-  // The total stays the same.
+  // Unblocks one stream and blocks another, so the total stays the same.
   await plant([['ptk-cursors/crm~s0', freshCursor(1, 1)], blocked(990, 'SyntaxError')]);
   expect(await sizes()).toEqual(['891', '98', '1']);
 });
@@ -106,7 +112,8 @@ test('dead letters that share an error class are split by cause, and a discard d
   const ofSmaller = page.forms.findLast(({ label }) => label === 'Discard all');
   const question = await page.submit(ofSmaller?.fields ?? {});
   expect(question.texts('h1')).toEqual(['Discard 6 dead letters?']);
-  // One of them sorts before the listed ones.
+  // Adds two dead letters after the confirmation page was shown; neither may be discarded. One of
+  // them sorts before those that the page counted.
   await addLetters(ptk, 501, ['23505']);
   await addLetters(ptk, -1, ['23505']);
   const before = await ptk.deadLetters.count();

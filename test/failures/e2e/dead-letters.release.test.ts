@@ -1,5 +1,6 @@
 /**
- * The command `dead-letters`, `redrive` after an import, and the console's pages over plain HTTP.
+ * Tests the command `dead-letters`, `redrive` after an import, and the console's pages over plain
+ * HTTP.
  */
 
 import { describe, expect, test } from 'vitest';
@@ -44,8 +45,8 @@ async function confirmed(page: PlainPage, label: string) {
 }
 
 /**
- * A service that has failed for each key. Its handler works for all but `hopeless` once `mend` is
- * called.
+ * A service whose handler has failed for each key. Once `mend` is called, the handler succeeds for
+ * every message except `hopeless`.
  */
 async function afterOutage(keys: readonly string[], options: object = {}) {
   const ptk = await connectedAnew();
@@ -75,7 +76,7 @@ async function afterOutage(keys: readonly string[], options: object = {}) {
   return { ptk, got, fail, mend, subscribed };
 }
 
-/** A letter as Pub/Sub's own policy forwards it from a subscription. */
+/** Publishes a dead letter as Pub/Sub's own dead-letter policy would forward it from `source`. */
 async function giveUp(
   ptk: Toolkit,
   source: string,
@@ -199,7 +200,8 @@ describe('the console', () => {
     const question = await overview.submit(overview.formOf('Discard all'));
     await fail('later');
     expect(await keysOf(ptk)).toEqual(['a', 'b', 'later']);
-    // As after a console that was killed before its first write.
+    // Opens the progress page on a new console, as if the first console had been killed before it
+    // discarded anything.
     const { url } = await consoleOf(ptk);
     const progress = `${url}?${new URLSearchParams({ ...question.formOf('Confirm: Discard all'), run: 'discard' })}`;
     const stopped = await fetchPage(progress);

@@ -45,8 +45,8 @@ const asked = (...args: string[]) =>
   commandOutput(['redrive', ...args], { ...emulator.env, ...environment });
 
 /**
- * Starts a consumer of a topic, and creates a content conflict in its dead letters. Records the
- * consumer's runs and verdicts.
+ * Starts a consumer of a topic, and gives it a dead letter by reusing a key with different content.
+ * Records the consumer's handler calls and their results.
  */
 async function withConflict(topic: string) {
   const ran: string[] = [];
@@ -71,7 +71,10 @@ async function withConflict(topic: string) {
     },
   });
   onTestFinished(() => pull.close());
-  /** Publishes a message with the key `order-17`, and waits for its verdict. */
+  /**
+   * Publishes a message with the key `order-17`, and waits until the consumer has acked or nacked
+   * it.
+   */
   const publish = async (data: string) => {
     const before = verdicts.length;
     await pubsub

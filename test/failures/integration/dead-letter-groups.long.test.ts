@@ -25,7 +25,7 @@ import { memoryLetters } from '../support/memory-dead-letters.ts';
 const { connectedAnew, environment } = connections({ strict: true });
 const idOf = (number: number) => String(number).padStart(32, '0');
 
-/** An operator's runtime on an empty store. */
+/** Opens an empty store in the way that the `redrive` command does. */
 async function opened() {
   const ptk = await connectedAnew();
   await ptk.deadLetters.count();

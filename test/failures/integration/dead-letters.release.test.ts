@@ -256,7 +256,7 @@ describe('a dead letter', () => {
 });
 
 describe('a message that keeps failing', () => {
-  /** It fails when six of its seven days of retention are over. */
+  /** Makes a message fail when six of its seven days of retention in Pub/Sub are over. */
   async function failsLate(stream?: string): Promise<Toolkit> {
     const ptk = await withoutTopic();
     await ptk.publish('orders', { key: 'a', text: 'a', stream });

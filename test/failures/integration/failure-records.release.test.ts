@@ -191,7 +191,7 @@ test.each(numberings)(
     const hang = Promise.withResolvers<void>();
     onTestFinished(() => hang.resolve());
     const consumers = modes.map((_, index) => `mode-${index}`);
-    // The shortest lease that a subscription allows.
+    // Each subscriber uses a lease of 10 s, the shortest that a subscription allows.
     for (const [index, [, options]] of modes.entries())
       await ptk.subscribe(`mode-${index}`, () => hang.promise, {
         ...(options as object),
@@ -224,7 +224,8 @@ test.each(numberings)(
     hang.resolve();
     await expect.poll(listed).toEqual([]);
     await ptk.settled();
-    // A compact stream leaves no record of a transaction.
+    // A record may be missing: with compact numbering, a stream's transaction writes no dedup
+    // record.
     expect((await records()).filter((record) => record && record.state !== 'done')).toEqual([]);
   },
 );

@@ -69,7 +69,8 @@ test.each(wakers)(
       warned: nackWarnings(),
     }).toEqual({ attempts: [1, 2, 3, 4, 5], statuses: [204], other: [], warned: [] });
 
-    // A stored retry has a deliveryAttempt, and its dead letter has Pub/Sub's attributes.
+    // Retries that run from the database still get a `deliveryAttempt`, and their dead letter has
+    // the attributes that Pub/Sub's own policy would add.
     const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('of-policy').name);
     const attributes = letter?.message.attributes ?? {};
     expect(counts).toEqual([1, 2, 3, 4, 5]);
@@ -80,7 +81,8 @@ test.each(wakers)(
       CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
       CloudPubSubDeadLetterSourceTopicPublishTime: attributes['ptk-origin-time'],
     });
-    // An import skips this copy, unless Pub/Sub has dead-lettered the message again.
+    // `dead-letters import` recognizes this message as the copy of a stored dead letter and skips
+    // it, unless Pub/Sub has dead-lettered the message again from another subscription.
     const again = { ...attributes, CloudPubSubDeadLetterSourceSubscription: 'of-policy' };
     expect([attributes, again].map(recordIdOfCopy)).toEqual([expect.any(String), undefined]);
   },

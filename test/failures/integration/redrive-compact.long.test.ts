@@ -47,8 +47,8 @@ test.each([false, true])(
       keyOf: undefined,
       report() {},
     };
-    // The first redrive fails again, so the second one names a number that shipping has only passed
-    // over.
+    // Redrives twice. The message fails again after the first redrive, so the second redrive refers
+    // to the sequence number of a copy that the other consumer, `shipping`, has only skipped.
     for (const last of [3, 4]) {
       await expect.poll(() => ptk.streams.status('billing', 'order-17')).toMatchObject({ last });
       expect(waitingKeys('dead-letters')).toEqual(['b']);

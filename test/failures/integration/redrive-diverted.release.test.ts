@@ -25,7 +25,10 @@ function publisherOf(ptk: Toolkit, version: Version): Publisher {
   };
 }
 
-/** A consumer that diverts every stream until it is fixed. `NAME-diverted` keeps the messages. */
+/**
+ * A consumer that fails until it is fixed, and so diverts every stream to another topic.
+ * `NAME-diverted` keeps the diverted messages.
+ */
 async function divertingConsumer(
   ptk: Toolkit,
   version: Version,
@@ -65,7 +68,7 @@ async function withDivertedStreams(version: Version, sharedTopic?: string) {
   return { ptk, handled: shipping.handled, billing };
 }
 
-/** The limit spares the command its wait for further messages. */
+/** Runs `redrive` with a limit, so that the command does not wait for further messages. */
 const redriveTo = (topic: string, env = environment(), subscription = 'shipping-diverted') =>
   acceptNew(env, subscription, '--topic', topic, '--limit', `${waitingKeys(subscription).length}`);
 
@@ -214,7 +217,9 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     expect(diverted()).toEqual(['b1', 'b2']);
     await createSubscription(ptk, 'archive');
     await redriveTo('archive', elsewhere);
-    // Only a message that names its subscription shows that the topic is another one.
+    // Messages diverted by 0.5.0 are published but also stay in the subscription. They do not name
+    // their source subscription, so the command cannot tell that `archive` is not their original
+    // topic.
     const left = version === '0.5.0' ? ['b1', 'b2'] : [];
     expect([waitingKeys('archive').sort(), diverted()]).toEqual([['b1', 'b2'], left]);
   });

@@ -41,8 +41,8 @@ const quiet = (ptk: Toolkit, waiting: number) =>
     .toEqual([0, waiting, false]);
 
 /**
- * A handler that gives the next of a message's answers, and returns when they have run out. An
- * error is thrown.
+ * A handler that returns the next entry of `answers[text]` on each call, or throws it if it is an
+ * error. It succeeds once the entries have run out.
  */
 function scripted(answers: Record<string, unknown[]>) {
   const runs: string[] = [];
@@ -68,7 +68,10 @@ const ways = [undefined, 's'].flatMap((stream) =>
   [false, true].map((transaction) => ({ stream, transaction })),
 );
 
-/** Each way to subscribe is tested with one of these, and in a search with all of them. */
+/**
+ * The ways in which a handler can ask for a delayed retry. Each way to subscribe is tested with one
+ * of them, and with all of them in `npm run test:search`.
+ */
 const delays: [string, () => unknown][] = [
   ['retry with delayMs', () => retry({ delayMs: month })],
   ['retry with at', () => retry({ at: new Date(time.nowMs() + month) })],

@@ -157,7 +157,8 @@ test('a copy that was not run in time is deleted, since its key may have expired
   const copy = (await retries.get(id)) ?? expect.fail();
   await retries.remove(id, copy.version);
 
-  // As in a push service that is not woken: the redelivery is handled, and the copy stays.
+  // Simulates a push service that misses its wake-up: Pub/Sub's redelivery is handled, while the
+  // copy that was stored for the retry stays in the database.
   state.isMended = true;
   const second = await ptk.subscribe('crm', handle);
   await time.advance(11 * minute);

@@ -9,7 +9,10 @@ import { connections, recorder } from '../../support/setups/connected.ts';
 const time = manualTime();
 const { connectedAnew, connected, emulator, tasks, withQueue } = connections({ time });
 
-/** @returns how many responses were lost */
+/**
+ * Loses the response to the next deletion of a stored retry.
+ * @returns a function that returns how many responses were lost
+ */
 function loseNextDeletion(): () => number | undefined {
   if (onPostgres)
     return failStatements(/^DELETE FROM \S+\.retries/, { times: 1, isApplied: true }).count;

@@ -12,7 +12,7 @@ export function replayIncidents() {
   const time = manualTime();
   const { connectedAnew, environment } = connections({ time });
 
-  /** The messages a, b and c, of which a bad deployment has made b a dead letter. */
+  /** Publishes the messages a, b and c. A faulty deployment turns b into a dead letter. */
   async function afterIncident(order: object, options: object = {}, given: ConnectOptions = {}) {
     const ptk = await connectedAnew(given);
     shortenWaitForSeek();
@@ -55,7 +55,10 @@ export function replayIncidents() {
       await wait(1_000);
       return count;
     };
-    /** @returns a function that opens the dead letters again, as version 0.6.0 leaves them */
+    /**
+     * Takes a snapshot of the dead-letter records.
+     * @returns a function that restores them as unresolved, which is how version 0.6.0 leaves them
+     */
     const saveLetters = async () => {
       const { docs } = await ptk.firestore.collection('ptk-dead-letters').get();
       return () => Promise.all(docs.map((letter) => letter.ref.set(letter.data())));

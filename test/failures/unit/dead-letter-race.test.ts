@@ -23,7 +23,8 @@ test('a retried stream dead letter runs even if its last failure commits after t
   await advance(500);
   expect([await settled(ptk.deadLetters.count()), unacked()]).toEqual([1, 1]);
 
-  // The retry has found no attempts to reset.
+  // Lets the failed attempt commit just after `deadLetters.retry` has read the dedup record, and
+  // found no attempts to reset.
   process.afterCall = (what) => {
     if (!what.startsWith('a read of ptk-dedup')) return undefined;
     process.afterCall = () => undefined;

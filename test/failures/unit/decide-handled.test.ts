@@ -17,7 +17,10 @@ type Changes = {
   run?: Partial<DedupRecord>;
 };
 
-/** Message 5 has failed in round 0, and a replay has passed it since. */
+/**
+ * By default, message 5 has failed in the stream's original run (round 0), and a replay of the
+ * stream has since moved past it.
+ */
 const runsOf = ({ letter, cursor, run }: Changes): LaterRuns => ({
   letter: {
     consumer: 'c',

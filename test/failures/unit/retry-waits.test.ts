@@ -24,7 +24,7 @@ test.each([false, true])(
     await deliver('crm', [keyed('a')]);
     await advance(1_000);
     const next = start();
-    // As if the write of the wait to the dedup record had been lost.
+    // Deletes the dedup records, as if the write that recorded the retry's wait had been lost.
     for (const { ref } of (await settled(next.firestore.collection('ptk-dedup').get())).docs)
       await settled(ref.delete());
     await settled(next.ptk.subscribe('crm', handle, { transaction } as never));
@@ -65,7 +65,8 @@ test.each([
     const copies = await settled(
       other.ptk.subscribe('copies', handle, { ...options, batch: { size: 1 } }),
     );
-    // The copy has claimed its key, and reaches the handler only after its subscription was paused.
+    // Pauses the subscription `copies` after the duplicate has claimed its key, but before the
+    // duplicate reaches the handler.
     other.afterCall = (what) => {
       if (!what.startsWith('the commit of ptk-dedup')) return undefined;
       other.afterCall = () => undefined;
@@ -78,14 +79,15 @@ test.each([
       copies.resume();
       return advance(1_000).then(redeliver);
     };
-    // Only a wait that reached the dedup record holds for the copy too.
+    // The duplicate respects the retry's wait only if that wait was written to the dedup record.
     if (isRecorded) await resumeCopy();
     await advance(minute - 12_000);
     expect(calls).toEqual([['a', 'b']]);
     await advance(5_000);
     if (!isRecorded) await resumeCopy();
     await advance(5_000);
-    // Both stored messages of a key are due at once, and the transaction that loses is repeated.
+    // Compares sets, because both stored copies of a key are due at once, and the transaction that
+    // loses the race runs again.
     expect([new Set(calls.slice(1).flat()), unacked()]).toEqual([new Set(['a', 'b']), 0]);
   },
 );
