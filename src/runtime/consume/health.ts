@@ -21,7 +21,7 @@ export type SubscriptionHealth = {
   /** True while the state is `running`, `paused` or `stalled`. */
   readonly ok: boolean;
   /**
-   * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/workers.md`). `gone`: the
+   * `stalled` and `hung`: every slot has a slow or a hung handler (`docs/reference/diagnoses.md`). `gone`: the
    * subscription was deleted. `refused`: Pub/Sub does not let this account pull it, or a late
    * look-up found incompatible settings. `disconnected`: Pub/Sub cannot be reached.
    */

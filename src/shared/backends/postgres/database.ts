@@ -48,8 +48,9 @@ export function postgres<Transaction extends PGliteTransaction>(
  *
  * @throws INVALID_SETTINGS
  * @example
- * const ptk = await connect({ database: postgres(new pg.Pool({ connectionString })) });
- * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true });
+ * const pool = new pg.Pool({ connectionString }).on('error', console.error);
+ * const ptk = await connect({ database: postgres(pool) });
+ * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true, retry: {} });
  */
 export function postgres(pool: Pool, options?: PostgresOptions): Database<PoolClient>;
 export function postgres(
