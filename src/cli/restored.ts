@@ -146,8 +146,9 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
 }
 
 /**
- * Warns or throws if the project was taken from the database. A dump names the original database's
- * project, even when it is restored into a copy for a drill.
+ * Reports that the project was inferred from the stored data, as a warning if `mayContinue` and
+ * otherwise as an error. A restored copy names the original's project, so a seek during a drill
+ * would rewind the production subscriptions.
  */
 function checkInferredProject(
   call: Invocation<'restored'>,

@@ -68,7 +68,10 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
   }
 }
 
-/** Whether the console reads Firestore only by default, and no service has registered there. */
+/**
+ * Whether the console has fallen back on Firestore because no database was configured, and no
+ * service uses that Firestore database.
+ */
 async function isUnusedDefault(view: View): Promise<boolean> {
   if (!isFirestoreByDefault(view.runtime.config.database, view.environment)) return false;
   const { registry, whyUnread } = await view.read('registered');

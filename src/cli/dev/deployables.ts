@@ -92,7 +92,8 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
       return (await Promise.all(starting)).flat();
     },
     /**
-     * Gives running calls to the routes' URLs a few seconds to finish, and stores their results.
+     * Waits a few seconds for the HTTP requests that are delivering messages to the user's service,
+     * and stores their results.
      */
     async stop(): Promise<void> {
       await Promise.all(closers.map((close) => close()));

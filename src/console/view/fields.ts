@@ -19,8 +19,8 @@ export const hiddenFields = (fields: Fields): readonly Html[] =>
   });
 
 /**
- * Decodes the values that `hiddenFields` sent as JSON. A field that is not valid JSON keeps its
- * suffix, so no action reads that field.
+ * Decodes the values that `hiddenFields` sent as JSON. A field `NAME:json` becomes `NAME`. If its
+ * value is not valid JSON, the field is not renamed, so the action finds no field `NAME`.
  */
 export const decodedFields = (form: URLSearchParams): URLSearchParams =>
   new URLSearchParams(

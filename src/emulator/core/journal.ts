@@ -70,8 +70,8 @@ export function sqliteJournal(folder: string): Journal {
       database.exec('COMMIT');
       pending = new Map();
     } catch (error) {
-      // Roll back, but keep the changes pending for the next attempt to write them. No call
-      // succeeds until its changes are on disk.
+      // The SQLite transaction is rolled back, but `pending` keeps the changes in memory for the
+      // next write. No call succeeds until its changes are on disk.
       try {
         database.exec('ROLLBACK');
       } catch {

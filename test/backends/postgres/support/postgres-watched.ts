@@ -76,8 +76,8 @@ function waitsIn(entries: readonly Entry[], nowMs: number): LockWait[] {
 }
 
 /**
- * A server for one test, with a role for services whose lock waits and errors are read from the
- * server's log.
+ * Starts a Postgres server for one test, and creates a role for the services under test. The
+ * server's log shows when that role has waited for a lock or caused an error.
  */
 export async function watchedPostgres(settings: Readonly<Record<string, string>> = {}) {
   const lines: string[] = [];

@@ -19,8 +19,8 @@ export async function claimedWith(environment: Environment, warnings: object[] =
     const store = await records();
     const record = dedupRecord();
     await store.put('c~k', record, 'absent', 60_000);
-    // The record looks like a renewed lease, so the store adds the renewal time and the process,
-    // which identify a long-running handler.
+    // The store adds two fields to the record of a running handler: when its lease was renewed, and
+    // which process holds the lease.
     const marks = {
       renewedAtMs: expect.any(Number),
       process: expect.stringContaining(`pid ${process.pid}`),
