@@ -3,13 +3,11 @@ import type { PoolClient } from 'pg';
 import type { Toolkit } from 'pubsub-toolkit';
 import { z } from 'zod';
 
+// Accept only values that fit into a key, a stream's name and your table.
+const Name = z.string().regex(/^[!-~]{1,200}$/);
+
 // Parsing removes all other fields, such as the provider's count of delivery attempts.
-const AccountEvent = z.object({
-  id: z.string().min(1),
-  account: z.string().min(1),
-  version: z.int(),
-  status: z.string(),
-});
+const AccountEvent = z.object({ id: Name, account: Name, version: z.int(), status: Name });
 
 const eventsOf = (ptk: Toolkit<PoolClient>) =>
   ptk.topic('account-events', {
@@ -54,5 +52,5 @@ export const saveAccounts = (ptk: Toolkit<PoolClient>) =>
     async ({ value }, { transaction }) => {
       await transaction.query(saveAccount, [value.account, value.version, value.status]);
     },
-    { transaction: true, retry: {} },
+    { transaction: true, retry: {}, fifo: { onPoison: 'retry' } },
   );

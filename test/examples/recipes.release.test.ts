@@ -125,7 +125,7 @@ example(
   'repeated events run once, a late event changes nothing, and bad requests publish nothing',
   async ({ connect, databases }) => {
     const { pool, column } = await newDatabase(
-      'create table accounts (id text primary key, version int, status text)',
+      'create table accounts (id text primary key, version bigint, status text)',
     );
     databases.push(postgres(pool));
     const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
@@ -148,7 +148,9 @@ example(
     for (const signature of ['', 'not hex', sign('another body')])
       expect(await post(unsent, signature)).toBe(401);
     for (const body of ['', '{', 'null', '{"id":"event-1"}']) expect(await post(body)).toBe(400);
-    expect(logged).toHaveBeenCalledTimes(4);
+    for (const body of [event('a'.repeat(1_100), 1, 'active'), event('other', 1, 'a\0')])
+      expect(await post(body)).toBe(400);
+    expect(logged).toHaveBeenCalledTimes(6);
     const closed = await connect({ database: postgres(pool) });
     await closed.close();
     await expect(post(unsent, sign(unsent), closed)).rejects.toThrow('closed');
