@@ -48,7 +48,8 @@ export function postgres<Transaction extends PGliteTransaction>(
  *
  * @throws INVALID_SETTINGS
  * @example
- * const pool = new pg.Pool({ connectionString }).on('error', console.error);
+ * const pool = new pg.Pool({ connectionString });
+ * pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
  * const ptk = await connect({ database: postgres(pool) });
  * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true, retry: {} });
  */
