@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { keyHashOf } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import {
+  decideEarlierRound,
   type FailedMessage,
   isHandledMeanwhile,
   type LaterRuns,
@@ -35,6 +36,7 @@ const runsOf = ({ letter, cursor, run }: Changes): LaterRuns => ({
     ...letter,
   },
   message: { ...testMessage({}), messageId: 'dead' },
+  key: 'k',
   content: { fingerprint: 'f' },
   cursor: { ...freshCursor(1, 1), round: 1, last: 8, ...cursor },
   round: 0,
@@ -80,4 +82,20 @@ test.each<[string, number, Changes]>([
   ['that replaces another message', 0, { cursor: rewound, run: { supersedes: 'other' } }],
 ])('the retry of a message %s runs in round %d', (_, expected, changes) => {
   expect(retryRoundOf(runsOf(changes))).toBe(expected);
+});
+
+test.each([
+  ['waits for a lease', { state: 'running' }, 400, { kind: 'wait', ms: 600 }],
+  ['gives up a crashed run', { state: 'running' }, 1_000, { write: { givenUp: true } }],
+  ['gives up a postponed run', { state: 'failed' }, 0, { write: { givenUp: true } }],
+  ['keeps a finished run', { state: 'done' }, 0, { kind: 'keep' }],
+  [
+    "keeps a stream's own run",
+    { state: 'running', seqRef: { stream: 's', epoch: 1, sequence: 5 } },
+    400,
+    { kind: 'keep' },
+  ],
+] as const)('in an earlier round, a retry %s', (_, changes, ageMs, expected) => {
+  const run = storedRecord({ leaseMs: 1_000, seqRef: null, ...changes }, ageMs);
+  expect(decideEarlierRound(run)).toMatchObject(expected);
 });

@@ -3,12 +3,13 @@ import type { Stored } from '../../core/ports.ts';
 import {
   type Content,
   type DedupRecord,
+  formatFault,
   isReplaced,
   isSameContent,
   isWithinTtl,
   reopeningOf,
 } from '../../dedup/decide.ts';
-import { isGivenUp } from '../../dedup/retrying.ts';
+import { isGivenUp, markedGivenUp } from '../../dedup/retrying.ts';
 import { arrivalOf } from '../../fifo/arrival.ts';
 import { type Cursor, hasHeadArrived } from '../../fifo/cursor.ts';
 import type { Directive, Replay } from '../../fifo/directives/decide.ts';
@@ -31,6 +32,8 @@ export type FailedMessage = Pick<
 export interface LaterRuns {
   readonly letter: FailedMessage;
   readonly message: Message;
+  /** The key under the consumer's current rules. */
+  readonly key: string;
   /** Absent if the consumer's rules reject the message. */
   readonly content: Content | undefined;
   readonly cursor: Cursor | undefined;
@@ -94,6 +97,24 @@ export function retryRoundOf({ letter, cursor, round, run }: LaterRuns): number 
   const needsRecord =
     letter.reason === 'conflict' || run?.record.state === 'done' || Boolean(run?.record.supersedes);
   return needsRecord ? round : Math.max(cursor?.round ?? 0, round);
+}
+
+export type EarlierRoundDecision =
+  | { readonly kind: 'keep' }
+  | { readonly kind: 'wait'; readonly ms: number }
+  | { readonly kind: 'write'; readonly write: DedupRecord };
+
+/**
+ * What a retry does with the key's record of a round that it has left. Only a retry's own record,
+ * which has no sequence number, is marked as given up, and not before its lease has ended.
+ */
+export function decideEarlierRound(run: Stored<DedupRecord>): EarlierRoundDecision {
+  const { record, writtenAtMs, nowMs } = run;
+  if (formatFault(record) !== undefined || record.seqRef) return { kind: 'keep' };
+  const ms = record.state === 'running' ? Math.ceil(writtenAtMs + record.leaseMs - nowMs) : 0;
+  if (ms > 0) return { kind: 'wait', ms };
+  const write = markedGivenUp(run);
+  return write ? { kind: 'write', write } : { kind: 'keep' };
 }
 
 /** Within this time after the end of a replay, a sweep runs the replayed messages that are parked. */

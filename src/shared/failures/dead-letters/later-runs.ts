@@ -50,7 +50,7 @@ export async function readLaterRuns(
   const { consumer } = letter;
   const key = parts.rules ? await readCurrentKey(parts, consumer, message) : letter.key;
   const cursor = await cursorOf(parts, letter, message);
-  const known = { letter, message, cursor, content: validWorkOf(message, parts.rules ?? {}) };
+  const known = { letter, message, key, cursor, content: validWorkOf(message, parts.rules ?? {}) };
   // Protection: a retry finds the run of a later replay.
   for (let round = Math.max(cursor?.round ?? 0, letter.round); ; round--) {
     const run = await readRun(parts, { consumer, key, round });

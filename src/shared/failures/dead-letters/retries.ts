@@ -43,6 +43,7 @@ import { withoutSequence } from '../redrive/restore.ts';
 import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart, dueBehind, queueNameOf, withoutRetryLease } from './decide.ts';
 import { isDueInReplay, isHandledMeanwhile, retryRoundOf } from './decide-handled.ts';
+import { giveUpEarlierRounds } from './earlier-rounds.ts';
 import { readLaterRuns, readRun } from './later-runs.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
@@ -223,8 +224,9 @@ async function planRetry(parts: RunParts, record: DeadLetterRecord): Promise<Pla
   if (isDueInReplay(runs, directive, parts.system.clock.nowMs()))
     return instead(nackWithWait(waitFor(checkInMs)));
   const isDuplicateByRecord = runs.run?.record.state === 'done' && isWithinTtl(runs.run);
-  if (isHandledMeanwhile(runs) && !isDuplicateByRecord) return instead(ack('duplicate'));
-  return { message, round: retryRoundOf(runs) };
+  const round = isHandledMeanwhile(runs) && !isDuplicateByRecord ? undefined : retryRoundOf(runs);
+  const busy = await giveUpEarlierRounds(parts, runs, round);
+  return busy || round === undefined ? instead(busy ?? ack('duplicate')) : { message, round };
 }
 
 async function runMessage(
