@@ -449,9 +449,9 @@ function ofMessage(facts: MessageFacts): Finding {
   const isNext = next !== undefined && next.epoch === place?.epoch && next.seq === place.sequence;
   const isDead = run !== undefined && isGivenUp(run.record);
   const isRunning = run?.record.state === 'running' && !isDead;
+  const isOpen = letter !== undefined && letter.state !== 'closed';
   if (facts.isLetterOutdated) return { cause: 'done', level: 'ok', hasOutdatedLetter: true };
-  if (letter && letter.state !== 'closed' && !runsAgain(letter, run))
-    return ofLetter(letter, nowMs);
+  if (isOpen && !runsAgain(letter, run)) return ofLetter(letter, nowMs);
   if (run?.record.state === 'done') return { cause: 'done', level: 'ok' };
   const diverted = ofDiverted(facts);
   if (diverted) return diverted;
@@ -459,7 +459,7 @@ function ofMessage(facts: MessageFacts): Finding {
     const finding = ofStream(stream);
     if (finding.sequence === next.seq && finding.epoch === next.epoch) return finding;
   }
-  if (run && isRunning && (!passed || letter || run.writtenAtMs + run.record.leaseMs > run.nowMs))
+  if (run && isRunning && (!passed || isOpen || run.writtenAtMs + run.record.leaseMs > run.nowMs))
     return ofRun(run);
   if (letter && (isDead || passed || !run)) return { cause: 'discarded', level: 'ok' };
   if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))

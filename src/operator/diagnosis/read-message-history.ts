@@ -1,6 +1,7 @@
 import type { DelayRow, EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
+import { isGivenUp } from '../../shared/dedup/retrying.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { diagnose, passedBy } from './decide.ts';
 import { type ReplayOfMessage, replayOfMessage, subscriptionOf } from './decide-covering-replay.ts';
@@ -11,6 +12,7 @@ import { readHead, unlessUnreadable } from './read-head.ts';
 import {
   affordable,
   type ConsumerRows,
+  type FoundRecord,
   headReads,
   type MessageRows,
   type MessageSearch,
@@ -103,6 +105,21 @@ const isAt = (place: SequenceRef | undefined, other: SequenceRef | null | undefi
   placeKey(other) === placeKey(place);
 
 /**
+ * The retry of a dead letter runs without a sequence number. Once the retry has ended, its record
+ * belongs to the dead letter's sequence number.
+ */
+function placeOfRecord(
+  { letters, places }: MessageRows,
+  { consumer, record }: FoundRecord,
+): SequenceRef | undefined {
+  if (record.seqRef) return record.seqRef;
+  if (record.state !== 'done' && !isGivenUp(record)) return undefined;
+  const own = letters.filter((letter) => letter.consumer === consumer).map(placeOf);
+  if (own.includes(undefined)) return undefined;
+  return places.findLast((place) => own.some((one) => isAt(place, one)));
+}
+
+/**
  * Each consumer's record and position. If the remaining reads do not suffice for a consumer's
  * record of a replay, that consumer is added to `unchecked`.
  */
@@ -124,7 +141,7 @@ async function readConsumerRows(
     // The run before a replay says nothing about a sequence number that has yet to run again.
     const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
     const record = [...replayed, ...(isAhead ? [] : records)].find(
-      (one) => one.consumer === consumer && isAt(place, one.record.seqRef),
+      (one) => one.consumer === consumer && isAt(place, placeOfRecord(rows, one)),
     );
     return record || position ? [{ consumer, record, ...position }] : [];
   });
@@ -174,7 +191,18 @@ async function readLetter(
   const { letter = byKey, notChecked } = mayHaveOtherKey
     ? await searchDeadLetter(search.reading, consumer, place, affordable(search, 2))
     : {};
-  return { letter, notChecked };
+  return { letter: letter ?? (await readClosedInReplay(search, place, ofConsumer)), notChecked };
+}
+
+/** A key whose first run succeeded can have a closed dead letter from a replay. */
+async function readClosedInReplay(
+  { reading }: MessageSearch,
+  place: SequenceRef | undefined,
+  { record, cursor }: ConsumerRows,
+): Promise<LetterFacts | undefined> {
+  if (!record || !cursor?.record.round || !isGivenUp(record.record)) return undefined;
+  const closed = await reading.letters(['closed'], { key: record.record.key });
+  return closed.find((one) => one.consumer === record.consumer && isAt(place, placeOf(one)));
 }
 
 async function readHistory(

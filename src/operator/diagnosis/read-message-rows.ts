@@ -82,7 +82,7 @@ export async function readMessageRows(search: MessageSearch): Promise<MessageRow
   const records = await recordsOf(reading, keys, firstRounds);
   // A message that could not be parsed has no dedup record.
   const mayBeDiscarded =
-    records.length < looked.length || records.some(({ record }) => record.state === 'failed');
+    records.length < looked.length || records.some(({ record }) => record.state !== 'done');
   const letters = [
     ...dead,
     ...(mayBeDiscarded ? await reading.letters(['closed'], ...keyFilters) : []),
@@ -100,7 +100,7 @@ export async function readMessageRows(search: MessageSearch): Promise<MessageRow
       ...entries.map(placeOf),
       ...delays.map(({ seqRef }) => seqRef),
       ...records.map(({ record }) => record.seqRef),
-      ...dead.map(placeOf),
+      ...letters.map(placeOf),
       ...searched.map((row) => placeOf({ ...row, stream: publishedNameOf(row.stream) })),
     ]
       .filter(isAsked)
@@ -163,7 +163,7 @@ export const placeOf = ({
 }: Pick<EntryRow, 'stream' | 'epoch' | 'seq'>): SequenceRef | undefined =>
   stream === '' ? undefined : { stream, epoch, sequence: seq };
 
-type FoundRecord = NonNullable<MessageRecords['record']> & {
+export type FoundRecord = NonNullable<MessageRecords['record']> & {
   readonly consumer: string;
   readonly recordKey: string;
 };

@@ -1,0 +1,74 @@
+import { expect, test } from 'vitest';
+import { runCli } from '../../../src/cli/program.ts';
+import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import { acceptNew } from '../../failures/support/redrive-command.ts';
+import { minute, replayIncidents } from '../../failures/support/replay-incident.ts';
+
+const { environment, afterIncident } = replayIncidents();
+const stream = { stream: 's' };
+
+/** The cause in each history that `message KEY` shows. */
+async function causes(key = 'b') {
+  const lines: string[] = [];
+  await runCli(['message', key, '--json'], environment(), (line) => void lines.push(line));
+  return [...lines.join('').matchAll(/"cause": ?"([\w-]+)"/g)].map(([, cause]) => cause);
+}
+
+const recordOf = (ptk: Awaited<ReturnType<typeof afterIncident>>['ptk']) =>
+  ptk.firestore.doc(`ptk-dedup/${dedupIdOf({ consumer: 'mirror', key: 'b' })}`);
+
+test('a failed retry is part of the history of its stream message, until a replay handles the message', async () => {
+  const { failing, replay, retry } = await afterIncident(stream);
+  failing.add('b');
+  await retry();
+  expect(await causes()).toEqual(['dead-letter']);
+  failing.clear();
+  await replay();
+  expect(await causes()).toEqual(['done']);
+});
+
+test('a message that is discarded after a failed retry is not called dead', async () => {
+  const { ptk, failing, retry } = await afterIncident(stream);
+  failing.add('b');
+  await retry();
+  await ptk.deadLetters.discard({ key: 'b' });
+  expect(await causes()).toEqual(['discarded']);
+});
+
+test('a message whose retry succeeds after a failed replay is done', async () => {
+  const { refused, handled, replay, retry } = await afterIncident(stream);
+  refused.add('b');
+  await replay();
+  refused.clear();
+  await retry();
+  expect([handled.join(''), await causes()]).toEqual(['acb', ['done']]);
+});
+
+test('a handled message that fails in a replay and is discarded is not called dead', async () => {
+  const { ptk, refused, replay } = await afterIncident(stream);
+  refused.add('a');
+  await replay();
+  await ptk.deadLetters.discard({ key: 'a' });
+  expect(await causes('a')).toEqual(['discarded']);
+});
+
+test('the former sequence number of a redriven message is not done while the message runs', async () => {
+  const { ptk, failing, wait } = await afterIncident(stream);
+  failing.add('b');
+  await acceptNew(environment(), 'dead-letters', '--reason', 'refused');
+  await wait();
+  await recordOf(ptk).update({ state: 'running' });
+  expect(await causes()).toEqual(['discarded', 'handler-failed']);
+});
+
+test('the record of a crashed retry is not reported after a replay has handled the message', async () => {
+  const { ptk, handled, wait, replay, retry, saveLetters, open } = await afterIncident(stream);
+  const reopen = await saveLetters();
+  await replay();
+  await reopen();
+  // The record that a worker leaves if it dies during a retry before the replay.
+  await recordOf(ptk).update({ state: 'running', seqRef: null, givenUp: null });
+  await retry();
+  await wait(2 * minute);
+  expect([handled.join(''), await open(), await causes()]).toEqual(['abc', 0, ['done']]);
+});
