@@ -69,6 +69,8 @@ const reportedWithinMinutes = 10;
 const restartAfterMs = 13 * minute;
 /** Counting a duplicate in the store leaves a timer for up to two periods of ten seconds. */
 const settleMs = 30_000;
+/** Ten minutes, with 25% jitter. */
+const longestBackOffMs = 13 * minute;
 /** The timers of the relay and of the creation of tasks. */
 const relayTimers = 5;
 
@@ -225,6 +227,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     restartHung();
     quiet = Object.values(left()).every((count) => count === 0) ? quiet + 1 : 0;
   }
+  // The stored copy of a finished message is deleted when its back-off ends.
+  const untilMs = time.nowMs() + longestBackOffMs;
+  while (all('ptk-retries').length > 0 && time.nowMs() < untilMs)
+    await time.runUntil(time.nowMs() + minute);
 
   const streams = Map.groupBy(all<Entry>('ptk-outbox'), ({ stream }) => stream);
   streams.delete('');
