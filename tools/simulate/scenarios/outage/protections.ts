@@ -35,16 +35,25 @@ export const outageProtections: readonly Protection[] = [
   { name: 'a removal ends the pause of a deleted subscription', bug: remove },
   // Replay
   { name: 'a replay runs a message once', bug: rewrite('$isAbsent || $_', '$isAbsent') },
-  { name: 'a replayed stream waits for its first replayed message', bug: setValue('sequence') },
+  {
+    name: 'a replayed stream waits for its first replayed message',
+    bug: rewrite('$_ ?? $sequence', '$sequence'),
+  },
   { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
   { name: 'a run ends when a replay begins', bug: remove },
   {
     name: 'a replay includes a delayed message by its publish time',
-    bug: setValue('stampMs(stamp)'),
+    bug: rewrite('Math.max($stamp, $_)', '$stamp'),
   },
   { name: 'a replay does not end while its messages arrive', bug: force(false) },
-  { name: 'a replay ends when no more messages arrive', bug: setValue('directive') },
-  { name: 'a replay passes only messages that were handled before', bug: setValue('sequence - 1') },
+  {
+    name: 'a replay ends when no more messages arrive',
+    bug: rewrite('$end($directive, $result, $now)', '$directive'),
+  },
+  {
+    name: 'a replay passes only messages that were handled before',
+    bug: rewrite('Math.min($isTooOld ? $own : $previous, $_)', '$previous'),
+  },
   { name: 'a cancelled replay runs no further message', bug: setValue('undefined') },
   { name: 'a replayed send with other data does not fail', bug: setValue('false') },
   // Erase and discard
