@@ -42,6 +42,7 @@ export async function openWorld(stack: AsyncDisposableStack, seed: number, keeps
     pubsub,
     postgres,
     redis,
+    nowMs: time.nowMs,
     async startWorker(planted?: Sources): Promise<Worker> {
       const worker = forkWorker(`worker${workers.length + 1}`, emulator.env, planted);
       workers.push(worker);
