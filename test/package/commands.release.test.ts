@@ -35,7 +35,7 @@ beforeAll(async () => {
 });
 afterAll(() => emulator.kill());
 
-/** Runs a command, and returns its exit code and output. */
+/** Runs a command, and returns its exit code and output, without the notes on the empty project. */
 async function outputOf(
   line: string,
   more: Readonly<Record<string, string>> = {},
@@ -54,7 +54,7 @@ async function outputOf(
   for (const stream of [child.stdout, child.stderr])
     stream.on('data', (chunk: Buffer) => (text += chunk));
   const code = await new Promise((resolve) => child.once('close', resolve));
-  return `${code}: ${text.replace(/^project .*\n/m, '')}`;
+  return `${code}: ${text.replace(/^project .*\n/m, '').replace(/^.*holds no toolkit data.*\n/m, '')}`;
 }
 
 /**
