@@ -157,7 +157,7 @@ export async function changeCursor(
 export const skippingNext =
   (context: CommandContext, stream: string): CursorChange =>
   async (claimed, writeId, unpark) => {
-    const { consumer, deadLetters } = context;
+    const { consumer, deadLetters, store, system } = context;
     const seq = claimed.last + 1;
     const position = { consumer, stream, epoch: claimed.epoch, seq };
     // If the message is parked after this read, the sweep finds it under a skipped sequence number.
@@ -169,6 +169,10 @@ export const skippingNext =
       // Protection: a parked message that is skipped becomes a dead letter.
       await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
       unpark.push(position);
+      // If the command dies after its write, a sweep finds the stream through the next message.
+      const after = { ...position, seq: seq + 1 };
+      const next = store.lowestFrom ? await store.lowestFrom(after) : after;
+      if (next) await store.postpone(next, system.clock.nowMs());
     }
     return skippedNext(claimed, writeId);
   };

@@ -159,6 +159,20 @@ describe('skip', () => {
     });
   });
 
+  test('leaves the next message due if the command dies after its write', async () => {
+    const { commands, store, system } = await blockedStream();
+    const postponed: unknown[] = [];
+    const postpone: typeof store.postpone = (...call) => {
+      postponed.push([call[0].seq, call[1]]);
+      return store.postpone(...call);
+    };
+    const sweep = () => Promise.reject(new Error('killed'));
+    await expect(commands({ store: { ...store, postpone }, sweep }).skip('s', 1)).rejects.toThrow(
+      'killed',
+    );
+    expect(postponed).toContainEqual([2, system.clock.nowMs()]);
+  });
+
   test('continues past a sequence number that never arrived', async () => {
     const { process, commands } = fifoProcesses('park');
     const handle = recording();
