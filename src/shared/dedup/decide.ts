@@ -138,6 +138,7 @@ export type Claim = Pick<
     readonly scope?: ClaimScope;
     /** Whether a duplicate of a dead letter stays a dead letter, instead of getting an attempt. */
     readonly staysGivenUp?: boolean;
+    readonly publishTimeMs?: number | undefined;
     /** Set if a row lock protects the handler; see `claimLeaseMs`. */
     readonly unlockedMs?: number | undefined;
     /**
@@ -192,6 +193,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const isOver = record.state !== 'running' && !isWithinTtl(current);
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
+  if (isReservedForOther(current, claim)) return { kind: 'conflict', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
   const isGivenUp =
     record.state === 'failed'
@@ -214,6 +216,17 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   if (staysGivenUp || hasUsedAttempts(claim, record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
+
+/**
+ * Whether the key was handled, and now belongs to another message that an operator has accepted in
+ * its place. A message that was published before that may have been handled under the key, because
+ * a record remembers only the last replaced message. A later publish may be a correction.
+ */
+const isReservedForOther = ({ record, writtenAtMs }: Stored<DedupRecord>, claim: Claim): boolean =>
+  Boolean(record.supersedes) &&
+  claim.publishTimeMs !== undefined &&
+  claim.publishTimeMs < writtenAtMs &&
+  !isSameContent(record, claim);
 
 /** Decides on a key that a run has claimed, and has neither completed nor released. */
 function decideTakeover(

@@ -56,6 +56,8 @@ export async function joinRun(
     return notStarted;
   // Protection: a duplicate is not acked if the run that it joined failed.
   if (verdict.kind !== 'ack') return outcomeOf(verdict);
+  // A discard or a cancelled replay ends only its own copies of a message, and no later publish.
+  if (first.delivery.isWithdrawn) return undefined;
   // Only the record has the result to replay.
   if (parts.replay) return undefined;
   return outcomeOf(

@@ -131,6 +131,7 @@ function deliveryOf(
     maxAttempts,
     unlockedMs,
     staysGivenUp,
+    publishTimeMs: message.publishTimeMs,
     execution: { phase },
   });
   const delivery = { documentId, keyHash, claim, message, context, turn };
@@ -226,7 +227,10 @@ async function attempt(
   const checking =
     lease && !turn && !context.original && endIfWithdrawn(steps, lease.record(), message);
   const withdrawn = checking && (await checking);
-  if (withdrawn) return withdrawn;
+  if (withdrawn) {
+    delivery.isWithdrawn = true;
+    return withdrawn;
+  }
   const job = jobOf(steps, delivery, lease, idempotencyKey);
   delivery.job = job;
   const outcome = await strategy

@@ -48,6 +48,8 @@ type Pass = (tombstone: OutgoingMessage) => Promise<void>;
 export type DedupDelivery = DedupClaim & {
   readonly message: Message;
   readonly context: DeliveryContext;
+  /** Set if an operator's decision has ended the delivery without a run; see `endIfWithdrawn`. */
+  isWithdrawn?: true;
 };
 
 export type DuplicateParts = {
