@@ -109,15 +109,32 @@ const isAt = (place: SequenceRef | undefined, other: SequenceRef | null | undefi
  * belongs to the dead letter's sequence number.
  */
 function placeOfRecord(
-  { letters, places }: MessageRows,
+  { entries, letters, places }: MessageRows,
   { consumer, record }: FoundRecord,
 ): SequenceRef | undefined {
   if (record.seqRef) return record.seqRef;
   if (record.state !== 'done' && !isGivenUp(record)) return undefined;
-  const own = letters.filter((letter) => letter.consumer === consumer).map(placeOf);
-  if (own.includes(undefined)) return undefined;
-  return places.findLast((place) => own.some((one) => isAt(place, one)));
+  // A message without a stream may have the same key.
+  return places.findLast((place) => {
+    const entry = entries.find((one) => isAt(place, placeOf(one)));
+    const letter = letters.find((one) => one.consumer === consumer && isAt(place, placeOf(one)));
+    return entry?.messageId ? entry.messageId === record.messageId : (letter?.retries ?? 0) > 0;
+  });
 }
+
+/** How many of a stream's replays are searched for the latest run of a message. */
+const maxRounds = 5;
+
+/** The latest round comes first. Later replays need not have covered the message. */
+const roundsToRead = (of: {
+  readonly consumer: string;
+  readonly round: number;
+  readonly isAhead: boolean;
+}) =>
+  Array.from({ length: of.isAhead ? 1 : Math.min(of.round, maxRounds) }, (_, back) => ({
+    consumer: of.consumer,
+    round: of.round - back,
+  }));
 
 /**
  * Each consumer's record and position. If the remaining reads do not suffice for a consumer's
@@ -131,15 +148,17 @@ async function readConsumerRows(
   const { consumers, positions, records } = rows;
   const rounds = consumers.map((consumer) => {
     const position = positions.find((one) => one.place === place && one.consumer === consumer);
-    return { consumer, position, round: position?.cursor?.record.round ?? 0 };
+    const { round = 0, last = 0 } = position?.cursor?.record ?? {};
+    // The run before a replay says nothing about a sequence number that has yet to run again.
+    return { consumer, position, round, isAhead: round > 0 && (place?.sequence ?? 0) > last };
   });
   const laterRounds = rounds.filter(({ round }) => round > 0);
-  for (const { consumer } of laterRounds.splice(Math.max(affordable(search, rows.recordReads), 1)))
+  const cost =
+    rows.recordReads * Math.max(1, ...laterRounds.map((one) => roundsToRead(one).length));
+  for (const { consumer } of laterRounds.splice(Math.max(affordable(search, cost), 1)))
     unchecked.add(consumer);
-  const replayed = await recordsOf(search.reading, rows.keys, laterRounds);
-  return rounds.flatMap(({ consumer, position, round }): ConsumerRows[] => {
-    // The run before a replay says nothing about a sequence number that has yet to run again.
-    const isAhead = round > 0 && (place?.sequence ?? 0) > (position?.cursor?.record.last ?? 0);
+  const replayed = await recordsOf(search.reading, rows.keys, laterRounds.flatMap(roundsToRead));
+  return rounds.flatMap(({ consumer, position, isAhead }): ConsumerRows[] => {
     const record = [...replayed, ...(isAhead ? [] : records)].find(
       (one) => one.consumer === consumer && isAt(place, placeOfRecord(rows, one)),
     );

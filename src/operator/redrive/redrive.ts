@@ -54,6 +54,8 @@ interface FoundRuns {
   readonly isHandled: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
+  /** Whether its stream has moved past the message without handling it. */
+  readonly isPassed?: boolean;
 }
 
 export type FindRuns = (info: DeadLetterInfo, stored?: DeadLetterRecord) => Promise<FoundRuns>;
@@ -106,9 +108,13 @@ export type RedriveCounts = {
 
 /** `isPublished`: the dead letter stays although its message is published. */
 type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
-/** `run`: the message is to run again. `note`: extra information for the operator. */
+/** `run`: the message is to run again. `note`: extra information for the operator. `isPassed`: see `FoundRuns`. */
 type RedriveOutcome =
-  | { readonly kind: 'run' | 'settled'; readonly note?: string | undefined }
+  | {
+      readonly kind: 'run' | 'settled';
+      readonly note?: string | undefined;
+      readonly isPassed?: boolean | undefined;
+    }
   | Left;
 
 const storeTimeoutMs = 10_000;
@@ -210,7 +216,8 @@ export function acceptNew(parts: AcceptParts): Decide {
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
     if (verdict.kind !== 'run') return verdict;
-    const outcome = parts.dryRun ? verdict : await republish(parts, info, topic, topicOf);
+    const sent = verdict.isPassed ? { ...info, isSequenceConsumed: true } : info;
+    const outcome = parts.dryRun ? verdict : await republish(parts, sent, topic, topicOf);
     if (outcome.kind !== 'run') return outcome;
     if (objection) return { ...left(objection.why), isPublished: true };
     const notes = new Set([outcome.note ?? [], verdict.note ?? []].flat());
@@ -352,7 +359,11 @@ async function recordDecision(
       const outcome = await writeDecision(parts, info, id);
       if (outcome.kind === 'left') return outcome;
     }
-    return { kind: 'run', note: runs?.isConflict ? conflictNote : undefined };
+    return {
+      kind: 'run',
+      note: runs?.isConflict ? conflictNote : undefined,
+      isPassed: runs?.isPassed,
+    };
   } catch (error) {
     rethrowUnless(error, 'RECORD_UNREADABLE');
     return left(textOf(error));

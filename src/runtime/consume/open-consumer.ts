@@ -148,6 +148,7 @@ export async function openSubscriptionConsumer<Transaction>(
         owner,
         handle: layers,
         rules: resolved.keys ?? {},
+        effects: resolved.lease?.effects,
         readDirective,
         closeDeadLetters: assembly.closer.afterRun,
       };

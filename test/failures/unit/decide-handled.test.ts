@@ -88,6 +88,12 @@ test.each([
   ['waits for a lease', { state: 'running' }, 400, { kind: 'wait', ms: 600 }],
   ['gives up a crashed run', { state: 'running' }, 1_000, { write: { givenUp: true } }],
   ['gives up a postponed run', { state: 'failed' }, 0, { write: { givenUp: true } }],
+  [
+    'keeps the run of another message',
+    { state: 'failed', messageId: 'other' },
+    0,
+    { kind: 'keep' },
+  ],
   ['keeps a finished run', { state: 'done' }, 0, { kind: 'keep' }],
   [
     "keeps a stream's own run",
@@ -96,6 +102,6 @@ test.each([
     { kind: 'keep' },
   ],
 ] as const)('in an earlier round, a retry %s', (_, changes, ageMs, expected) => {
-  const run = storedRecord({ leaseMs: 1_000, seqRef: null, ...changes }, ageMs);
-  expect(decideEarlierRound(run)).toMatchObject(expected);
+  const run = storedRecord({ leaseMs: 1_000, seqRef: null, messageId: 'dead', ...changes }, ageMs);
+  expect(decideEarlierRound(run, 'dead')).toMatchObject(expected);
 });

@@ -1,6 +1,7 @@
 import { keyHashOf, type Message } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import {
+  type Claim,
   type Content,
   type DedupRecord,
   formatFault,
@@ -54,6 +55,19 @@ export function isHandledMeanwhile(runs: LaterRuns): boolean {
 const isAhead = ({ epoch, seq }: FailedMessage, cursor: Cursor): boolean =>
   epoch === cursor.epoch && seq > cursor.last;
 
+/**
+ * Pub/Sub's dead-letter policy can remove a duplicate of a message that its stream has already given
+ * up. The stream would ack that duplicate as old, so a redrive must give it a new sequence number.
+ * The duplicate of a skipped message becomes a dead letter by itself.
+ */
+export const isPassedUnhandled = ({ letter, cursor, run }: LaterRuns): boolean =>
+  letter.reason === 'deliveries' &&
+  letter.epoch === cursor?.epoch &&
+  letter.seq <= cursor.last &&
+  !cursor.skipped.includes(letter.seq) &&
+  run !== undefined &&
+  run.record.state !== 'done';
+
 export function isRecordedAsHandled({ letter, message, content, run }: LaterRuns): boolean {
   if (run?.record.state !== 'done') return false;
   // A command does not know the consumer's `fingerprintOf`, so the message id counts too.
@@ -92,7 +106,12 @@ function isAheadInReplay({ letter, cursor }: LaterRuns, directive: Directive): b
  * The round whose dedup record a retry claims. That is the stream's current round, in which a
  * replayed or redriven copy of the message runs, so that the later of the two is a duplicate.
  */
-export function retryRoundOf({ letter, cursor, round, run }: LaterRuns): number {
+export function retryRoundOf(
+  { letter, cursor, round, run }: LaterRuns,
+  effects: Claim['effects'] = 'internal',
+): number {
+  // The external effects of a crashed run must be reconciled, which needs the record of that run.
+  if (effects === 'external' && run?.record.state === 'running') return round;
   // Only that record knows which message the key belongs to, and which message is to replace it.
   const needsRecord =
     letter.reason === 'conflict' || run?.record.state === 'done' || Boolean(run?.record.supersedes);
@@ -106,11 +125,15 @@ export type EarlierRoundDecision =
 
 /**
  * What a retry does with the key's record of a round that it has left. Only a retry's own record,
- * which has no sequence number, is marked as given up, and not before its lease has ended.
+ * which has no sequence number but the id of the retried message, is marked as given up, and not before its lease has ended.
  */
-export function decideEarlierRound(run: Stored<DedupRecord>): EarlierRoundDecision {
+export function decideEarlierRound(
+  run: Stored<DedupRecord>,
+  messageId: string,
+): EarlierRoundDecision {
   const { record, writtenAtMs, nowMs } = run;
-  if (formatFault(record) !== undefined || record.seqRef) return { kind: 'keep' };
+  const isOwn = !record.seqRef && record.messageId === messageId;
+  if (formatFault(record) !== undefined || !isOwn) return { kind: 'keep' };
   const ms = record.state === 'running' ? Math.ceil(writtenAtMs + record.leaseMs - nowMs) : 0;
   if (ms > 0) return { kind: 'wait', ms };
   const write = markedGivenUp(run);

@@ -15,14 +15,14 @@ import type { DeadLetterParts } from './parts.ts';
  */
 export async function giveUpEarlierRounds(
   parts: DeadLetterParts,
-  { letter, key, cursor }: LaterRuns,
+  { letter, message, key, cursor }: LaterRuns,
   claimedRound?: number,
 ): Promise<Verdict | undefined> {
   for (let { round } = letter; round < (cursor?.round ?? 0); round++) {
     const keyed = { consumer: letter.consumer, key, round };
     let current = round === claimedRound ? undefined : await readRun(parts, keyed);
     while (current) {
-      const decision = decideEarlierRound(current);
+      const decision = decideEarlierRound(current, message.messageId);
       if (decision.kind === 'wait') return nack('inProgress', decision.ms);
       if (decision.kind === 'keep') break;
       const { write } = decision;

@@ -22,7 +22,7 @@ import {
 } from '../../core/records.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
-import { type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
+import { type Claim, type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRerun } from '../../dedup/redrive.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
@@ -56,6 +56,7 @@ export type DeadLetterRetryParts = DeadLetterParts & {
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
   readonly leaseMs: number;
+  readonly effects?: Claim['effects'] | undefined;
   /** Closes the open dead letters of a handled message. It never rejects. */
   readonly closeDeadLetters: (message: Message) => Promise<void>;
   /** Reads what operators have ordered for the subscription. @throws STORE_UNAVAILABLE */
@@ -117,7 +118,10 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     if (!parts.hasRoomFor({ bodyBytes: bodyBytesOf(current.record), isRetry: true })) return false;
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
-    const put = await settledPut(parts, id, record, current.version, record.keepMs);
+    const { version } = current;
+    const put = await markingIfDead(parts, record, () =>
+      settledPut(parts, id, record, version, record.keepMs),
+    );
     if (put.kind === 'applied') {
       if (record.state === 'dead') return () => reportEnd(parts, id, record);
       const lease = leaseOf(parts, { key: id, record, ...put, keepMs: record.keepMs });
@@ -128,6 +132,12 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
   }
   return false;
 }
+
+/** Writes a dead letter. If it is dead again, its dedup record is marked as given up. */
+const markingIfDead = <T>(parts: RunParts, record: DeadLetterRecord, write: () => Promise<T>) =>
+  record.state === 'dead'
+    ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), write)
+    : write();
 
 /** Keeps the body for as long as its record. @returns how long that is */
 async function keep(
@@ -168,11 +178,7 @@ async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>):
     last = { ...last, dueAtMs: nowMs + parts.limitDelay(id, record.rev, last.dueAtMs - nowMs) };
   const keepMs = await keep(parts, last);
   const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
-  const ending =
-    last.state === 'dead'
-      ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), end)
-      : end();
-  if ((await ending) === 'lost') return {};
+  if ((await markingIfDead(parts, last, end)) === 'lost') return {};
   if (last.state === 'retrying') return { dueAtMs: last.dueAtMs, hasFailed: isFailure(verdict) };
   if (last.state === 'closed') {
     parts.log.info(
@@ -224,7 +230,10 @@ async function planRetry(parts: RunParts, record: DeadLetterRecord): Promise<Pla
   if (isDueInReplay(runs, directive, parts.system.clock.nowMs()))
     return instead(nackWithWait(waitFor(checkInMs)));
   const isDuplicateByRecord = runs.run?.record.state === 'done' && isWithinTtl(runs.run);
-  const round = isHandledMeanwhile(runs) && !isDuplicateByRecord ? undefined : retryRoundOf(runs);
+  const round =
+    isHandledMeanwhile(runs) && !isDuplicateByRecord
+      ? undefined
+      : retryRoundOf(runs, parts.effects);
   const busy = await giveUpEarlierRounds(parts, runs, round);
   return busy || round === undefined ? instead(busy ?? ack('duplicate')) : { message, round };
 }

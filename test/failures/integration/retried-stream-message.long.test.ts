@@ -1,10 +1,11 @@
 import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
-import { acceptNew } from '../../failures/support/redrive-command.ts';
-import { minute, replayIncidents } from '../../failures/support/replay-incident.ts';
+import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { acceptNew } from '../support/redrive-command.ts';
+import { minute, replayIncidents } from '../support/replay-incident.ts';
 
-const { environment, afterIncident } = replayIncidents();
+const { time, environment, afterIncident } = replayIncidents();
 const stream = { stream: 's' };
 
 /** The cause in each history that `message KEY` shows. */
@@ -71,4 +72,49 @@ test('the record of a crashed retry is not reported after a replay has handled t
   await retry();
   await wait(2 * minute);
   expect([handled.join(''), await open(), await causes()]).toEqual(['abc', 0, ['done']]);
+});
+
+test('a message is still done after a later replay that does not cover it', async () => {
+  const { wait, publish, replay } = await afterIncident(stream);
+  await replay();
+  await wait(2 * minute);
+  const fromMs = time.nowMs();
+  await publish('d');
+  await replay(fromMs);
+  expect(await causes()).toEqual(['done']);
+});
+
+test('a correction without a stream keeps its own history', async () => {
+  const { ptk, wait } = await afterIncident(stream);
+  await ptk.publish('events', { key: 'b', text: 'corrected' });
+  await wait(1_000);
+  expect(await causes()).toEqual(['dead-letter', 'done']);
+});
+
+test('a replay of later messages does not repeat the external effects of a crashed retry', async () => {
+  const { ptk, handled, wait, publish, replay, retry, open } = await afterIncident(stream, {
+    effects: 'external',
+  });
+  await recordOf(ptk).update({ state: 'running', seqRef: null, givenUp: null, leaseMs: 1 });
+  const fromMs = time.nowMs();
+  await wait(1_000);
+  await publish('d');
+  await replay(fromMs);
+  await retry();
+  expect([handled.join(''), await open()]).toEqual(['dd', 1]);
+});
+
+test("a redrive runs the dead-letter policy's duplicate of a message that its stream has given up", async () => {
+  const { ptk, handled, wait } = await afterIncident(stream);
+  const { docs } = await ptk.firestore.collection('ptk-dead-letters').get();
+  const attributes = {
+    ...JSON.parse(docs[0]?.get('message.attributes')),
+    ...policyAttributes,
+    CloudPubSubDeadLetterSourceSubscription: 'mirror',
+    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+  };
+  await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from('b'), attributes });
+  await acceptNew(environment(), 'dead-letters', '--reason', 'deliveries');
+  await wait(1_000);
+  expect(handled).toEqual(['b']);
 });
