@@ -4,12 +4,13 @@ import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import {
   about,
-  acceptedConflicts,
   type Command,
   commandsOf,
   mayBeRemoved,
   type Outcome,
+  replacementsOf,
   type Standing,
+  sharingKey,
 } from './outcome.ts';
 import type { CommandKind } from './plan.ts';
 
@@ -60,17 +61,9 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
 const attemptsSince = ({ attempts }: Outcome, id: string, fromMs: number) =>
   about(attempts, id).filter(({ beganAtMs }) => beganAtMs >= fromMs);
 
-/** A message, and the conflicting messages with the same key. */
-function sharingKey({ plan: { items } }: Outcome, id: string): string[] {
-  const { key } = items.find((item) => item.id === id) ?? {};
-  return items.flatMap((item) => (item.key === key ? item.id : []));
-}
-
-/** A replay leaves out "a message that a retried `conflict` has replaced" (docs/recover-from-a-bad-deployment.md). */
+/** A replay leaves out "a message that a retried dead letter has replaced" (docs/recover-from-a-bad-deployment.md). */
 const mayBeReplaced = (outcome: Outcome, id: string): boolean =>
-  sharingKey(outcome, id).some(
-    (other) => other !== id && acceptedConflicts(outcome, other).length > 0,
-  );
+  replacementsOf(outcome, id).length > 0;
 
 /** Whether another command has affected a message, and may have done so after this command. */
 const isOverruled = (
@@ -90,8 +83,22 @@ const isKeyHandled = (outcome: Outcome, id: string, byMs: number): boolean =>
     (commit) => commit.atMs <= byMs && sharingKey(outcome, id).includes(commit.id),
   );
 
+/** A redrive that finishes an interrupted redrive does not send its message twice (docs/internals/verification.md). */
+const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string): boolean =>
+  command.kind === 'redrive' &&
+  commandsOf(outcome, 'redrive').some(
+    ({ end, beganAtMs }) =>
+      end !== 'done' &&
+      beganAtMs < command.beganAtMs &&
+      about(outcome.published, id).some(
+        ({ atMs, seq }) => seq > 0 && atMs > beganAtMs && atMs < command.beganAtMs,
+      ) &&
+      attemptsSince(outcome, id, beganAtMs).length > 0,
+  );
+
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
+  if (finishesEarlierRedrive(outcome, command, id)) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = changes.findIndex(({ state }) => state !== 'dead');
   const death = changes.slice(released + 1).find(({ state }) => state === 'dead');
@@ -103,6 +110,13 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
     : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
+  // A `conflict` can return while another message of its key runs (docs/reference/failures.md).
+  const mayConflict = sharingKey(outcome, id).some((other) =>
+    attemptsSince(outcome, other, command.beganAtMs - outcome.plan.setup.leaseMs).some(
+      ({ beganAtMs }) => beganAtMs <= untilMs,
+    ),
+  );
+  if (death?.reason === 'conflict' && mayConflict) return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (death?.reason === 'skipped') return false;
   // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).

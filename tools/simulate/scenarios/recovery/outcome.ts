@@ -76,6 +76,8 @@ export interface Command {
 
 export interface ShownLetter extends Pick<LetterChange, 'letterId' | 'id' | 'reason'> {
   readonly outOfOrder: OutOfOrder | undefined;
+  /** Whether the cursor of its stream has yet to reach its sequence number. */
+  readonly isAwaited: boolean;
 }
 
 /** What the diagnostic tools showed at one moment. */
@@ -153,6 +155,20 @@ export const acceptedConflicts = ({ letters }: Seen, id: string): LetterChange[]
     .flatMap(pairsOf)
     .filter(([{ state, reason }]) => state === 'dead' && reason === 'conflict')
     .flatMap(([, change]) => (['retrying', 'held'].includes(change.state) ? change : []));
+
+/** A message, and the conflicting messages with the same key. */
+export function sharingKey({ plan: { items } }: Outcome, id: string): string[] {
+  const { key } = items.find((item) => item.id === id) ?? {};
+  return items.flatMap((item) => (item.key === key ? item.id : []));
+}
+
+/** The other messages of a key whose dead letters an operator has retried or redriven. */
+export const replacementsOf = (outcome: Outcome, id: string): string[] =>
+  sharingKey(outcome, id).filter(
+    (other) =>
+      other !== id &&
+      about(outcome.letters, other).some(({ state }) => state === 'retrying' || state === 'held'),
+  );
 
 export const covers = ({ published }: Outcome, { of }: Replay, { id, stream }: Item): boolean =>
   about(published, id).some(({ atMs, seq }) =>

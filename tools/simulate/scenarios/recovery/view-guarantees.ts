@@ -10,6 +10,7 @@ import {
   lettersAt,
   mayBeRemoved,
   type Outcome,
+  replacementsOf,
   type ShownLetter,
 } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -71,6 +72,10 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     const { letterId, id, reason } = letter;
     const item = outcome.plan.items.find((one) => one.id === id);
     if (reason === 'conflict' || !item || !isHandled(outcome, look, item)) return false;
+    // A stream that waits for a removed message needs it back, and a key remembers only the last
+    // replaced message (docs/reference/failures.md).
+    if (reason === 'deliveries' && (letter.isAwaited || replacementsOf(outcome, id).length > 1))
+      return false;
     const isAdvised = look.messages.some(
       ({ diagnosis }) => diagnosis.action === 'retry' && diagnosis.deadLetter?.id === letterId,
     );
