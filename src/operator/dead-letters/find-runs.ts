@@ -6,7 +6,6 @@ import { isWithinTtl } from '../../shared/dedup/decide.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import {
   isHandledMeanwhile,
-  isPassedUnhandled,
   isRecordedAsHandled,
 } from '../../shared/failures/dead-letters/decide-handled.ts';
 import { readLaterRuns } from '../../shared/failures/dead-letters/later-runs.ts';
@@ -62,7 +61,6 @@ export function createRunSearch(
       // In the first round, the consumer recognizes the duplicate itself.
       isHandled: deduplicates && currentRound > 0 && isHandledMeanwhile(runs),
       isConflict: deduplicates && isDone && !isRecordedAsHandled(runs),
-      isPassed: isPassedUnhandled(runs),
     };
   };
 }

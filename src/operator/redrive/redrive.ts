@@ -18,6 +18,7 @@ import {
   ownTopicOf,
   withDivertingSource,
 } from '../../shared/failures/redrive/parse.ts';
+import { consumesSequence } from '../../shared/failures/redrive/reasons.ts';
 import {
   restoreMessage,
   whyUnsendable,
@@ -54,8 +55,6 @@ interface FoundRuns {
   readonly isHandled: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
-  /** Whether its stream has moved past the message without handling it. */
-  readonly isPassed?: boolean;
 }
 
 export type FindRuns = (info: DeadLetterInfo, stored?: DeadLetterRecord) => Promise<FoundRuns>;
@@ -108,13 +107,9 @@ export type RedriveCounts = {
 
 /** `isPublished`: the dead letter stays although its message is published. */
 type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
-/** `run`: the message is to run again. `note`: extra information for the operator. `isPassed`: see `FoundRuns`. */
+/** `run`: the message is to run again. `note`: extra information for the operator. */
 type RedriveOutcome =
-  | {
-      readonly kind: 'run' | 'settled';
-      readonly note?: string | undefined;
-      readonly isPassed?: boolean | undefined;
-    }
+  | { readonly kind: 'run' | 'settled'; readonly note?: string | undefined }
   | Left;
 
 const storeTimeoutMs = 10_000;
@@ -216,7 +211,7 @@ export function acceptNew(parts: AcceptParts): Decide {
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
     if (verdict.kind !== 'run') return verdict;
-    const sent = verdict.isPassed ? { ...info, isSequenceConsumed: true } : info;
+    const sent = asStored(info, parts.stored?.recordOf(info));
     const outcome = parts.dryRun ? verdict : await republish(parts, sent, topic, topicOf);
     if (outcome.kind !== 'run') return outcome;
     if (objection) return { ...left(objection.why), isPublished: true };
@@ -224,6 +219,15 @@ export function acceptNew(parts: AcceptParts): Decide {
     return { kind: 'run', note: [...notes].join(', ') || undefined };
   };
 }
+
+/**
+ * Pub/Sub's dead-letter policy can forward a duplicate of a message that its stream has given up.
+ * The redrive of that duplicate closes the stored dead letter, so it needs a new sequence number too.
+ */
+const asStored = (info: DeadLetterInfo, record: DeadLetterRecord | undefined): DeadLetterInfo =>
+  info.reason === 'deliveries' && record?.state === 'dead' && consumesSequence(record.reason)
+    ? { ...info, isSequenceConsumed: true }
+    : info;
 
 type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
 
@@ -359,11 +363,7 @@ async function recordDecision(
       const outcome = await writeDecision(parts, info, id);
       if (outcome.kind === 'left') return outcome;
     }
-    return {
-      kind: 'run',
-      note: runs?.isConflict ? conflictNote : undefined,
-      isPassed: runs?.isPassed,
-    };
+    return { kind: 'run', note: runs?.isConflict ? conflictNote : undefined };
   } catch (error) {
     rethrowUnless(error, 'RECORD_UNREADABLE');
     return left(textOf(error));

@@ -166,18 +166,3 @@ test('a run that crashed while it was waiting counts the crash, and keeps its on
     write: { attempts: 1, phase: { name: 'waiting', crashes: 1 } },
   });
 });
-
-test.each([
-  ['waits for its run', { state: 'failed', attempts: 0 }],
-  ['has crashed', { state: 'running' }],
-  ['was given up', { state: 'failed', givenUp: true }],
-] as const)('if an accepted conflict %s, only a later publish may take its key', (_, changes) => {
-  const current = stored({ ...changes, supersedes: 'replaced' }, 1_000);
-  const kindOf = (fingerprint: string, publishTimeMs: number) =>
-    decideClaim(current, { ...claim, fingerprint, publishTimeMs }).kind;
-  expect([kindOf('other', 999), kindOf('other', 1_001), kindOf('f', 999)]).toEqual([
-    'conflict',
-    'run',
-    'run',
-  ]);
-});

@@ -55,19 +55,6 @@ export function isHandledMeanwhile(runs: LaterRuns): boolean {
 const isAhead = ({ epoch, seq }: FailedMessage, cursor: Cursor): boolean =>
   epoch === cursor.epoch && seq > cursor.last;
 
-/**
- * Pub/Sub's dead-letter policy can remove a duplicate of a message that its stream has already given
- * up. The stream would ack that duplicate as old, so a redrive must give it a new sequence number.
- * The duplicate of a skipped message becomes a dead letter by itself.
- */
-export const isPassedUnhandled = ({ letter, cursor, run }: LaterRuns): boolean =>
-  letter.reason === 'deliveries' &&
-  letter.epoch === cursor?.epoch &&
-  letter.seq <= cursor.last &&
-  !cursor.skipped.includes(letter.seq) &&
-  run !== undefined &&
-  run.record.state !== 'done';
-
 export function isRecordedAsHandled({ letter, message, content, run }: LaterRuns): boolean {
   if (run?.record.state !== 'done') return false;
   // A command does not know the consumer's `fingerprintOf`, so the message id counts too.
