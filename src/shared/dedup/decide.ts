@@ -36,6 +36,8 @@ export type DedupRecord = Phased & {
    * message remain duplicates.
    */
   readonly supersedes: string | null;
+  /** The earlier values of `supersedes`. Copies of those messages are conflicts. */
+  readonly formerSupersedes?: readonly string[];
   readonly seqRef: SequenceRef | null;
   /** The message id of the latest run; empty for work without a message. */
   readonly messageId: string;
@@ -138,7 +140,6 @@ export type Claim = Pick<
     readonly scope?: ClaimScope;
     /** Whether a duplicate of a dead letter stays a dead letter, instead of getting an attempt. */
     readonly staysGivenUp?: boolean;
-    readonly publishTimeMs?: number | undefined;
     /** Set if a row lock protects the handler; see `claimLeaseMs`. */
     readonly unlockedMs?: number | undefined;
     /**
@@ -193,7 +194,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   const isOver = record.state !== 'running' && !isWithinTtl(current);
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
-  if (isReservedForOther(current, claim)) return { kind: 'conflict', record };
+  if (wasReplacedEarlier(record, claim)) return { kind: 'conflict', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
   const isGivenUp =
     record.state === 'failed'
@@ -203,7 +204,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   if (isCorrected && (record.state === 'failed' || claim.effects === 'internal'))
     return {
       kind: 'run',
-      write: running(claim, { ...leftBy(record), supersedes: record.supersedes }, 1),
+      write: running(claim, { ...leftBy(record), ...replacedBy(record) }, 1),
     };
   // A reopened key belongs to the message that had finished it.
   if (reopeningOf(record)?.wasDone && !record.givenUp && !isSameContent(record, claim))
@@ -217,15 +218,9 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
-/**
- * Whether the key was handled, and now belongs to another message that an operator has accepted in
- * its place. A message that was published before that may have been handled under the key, because
- * a record remembers only the last replaced message. A later publish may be a correction.
- */
-const isReservedForOther = ({ record, writtenAtMs }: Stored<DedupRecord>, claim: Claim): boolean =>
-  Boolean(record.supersedes) &&
-  claim.publishTimeMs !== undefined &&
-  claim.publishTimeMs < writtenAtMs &&
+/** Whether a message was handled under the key, and replaced before the latest replacement. */
+const wasReplacedEarlier = (record: DedupRecord, claim: Claim): boolean =>
+  Boolean(record.supersedes && record.formerSupersedes?.some((one) => isKnownBy(one, claim))) &&
   !isSameContent(record, claim);
 
 /** Decides on a key that a run has claimed, and has neither completed nor released. */
@@ -365,6 +360,11 @@ const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRe
   ...(retrying && { retrying: null }),
 });
 
+const replacedBy = ({ supersedes, formerSupersedes }: DedupRecord): Partial<DedupRecord> => ({
+  supersedes,
+  ...(formerSupersedes && { formerSupersedes }),
+});
+
 /** @param before the fields inherited from the key's previous record */
 function running(
   claim: Claim,
@@ -388,6 +388,7 @@ function running(
     key,
     fingerprint: keptFingerprint(before, claim),
     supersedes: before?.supersedes ?? null,
+    ...(before?.formerSupersedes && { formerSupersedes: before.formerSupersedes }),
     seqRef,
     messageId,
     originId,

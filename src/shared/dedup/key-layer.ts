@@ -131,7 +131,6 @@ function deliveryOf(
     maxAttempts,
     unlockedMs,
     staysGivenUp,
-    publishTimeMs: message.publishTimeMs,
     execution: { phase },
   });
   const delivery = { documentId, keyHash, claim, message, context, turn };

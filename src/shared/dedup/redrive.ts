@@ -52,12 +52,21 @@ export function decideRedrive(
     return { kind: 'write', write: { ...next, attempts: 0, fingerprint, supersedes }, runs: true };
   }
   const supersedes = isSame ? record.supersedes : record.fingerprint;
+  const replaced = { supersedes, ...(!isSame && formerSupersedesOf(record)) };
   return {
     kind: 'write',
-    write: { ...next, state: 'failed', attempts: 0, fingerprint, supersedes, result: null },
+    write: { ...next, state: 'failed', attempts: 0, fingerprint, ...replaced, result: null },
     runs: true,
   };
 }
+
+const maxFormerSupersedes = 20;
+
+/** Without this list, a message that was replaced earlier could run again while the key is not done. */
+const formerSupersedesOf = ({ supersedes, formerSupersedes = [] }: DedupRecord) =>
+  supersedes && {
+    formerSupersedes: [...new Set([...formerSupersedes, supersedes])].slice(-maxFormerSupersedes),
+  };
 
 /**
  * Like `decideRedrive`, for a dead letter that is unrelated to its key and has no recorded

@@ -209,3 +209,20 @@ test.each([
     });
   },
 );
+
+test.each([
+  ['waits for its run', { state: 'failed' }],
+  ['has crashed', { state: 'running', attempts: 1 }],
+  ['was given up', { state: 'failed', attempts: 1, givenUp: true }],
+] as const)(
+  'the first message of a key does not run again if its second replacement %s',
+  (_, changes) => {
+    const done = storedRecord({ state: 'done', fingerprint: 'second', supersedes: 'first' }, 0);
+    const decision = decideRedrive(done, { runId: 'r', as: 'accept-new', fingerprint: 'third' });
+    const current = storedRecord({ ...('write' in decision && decision.write), ...changes }, 1_000);
+    const kinds = ['first', 'second', 'third', 'corrected'].map(
+      (fingerprint) => decideClaim(current, { ...claim, fingerprint }).kind,
+    );
+    expect(kinds).toEqual(['conflict', 'duplicate', 'run', 'run']);
+  },
+);

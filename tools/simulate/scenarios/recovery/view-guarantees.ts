@@ -72,8 +72,8 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     const { letterId, id, reason } = letter;
     const item = outcome.plan.items.find((one) => one.id === id);
     if (reason === 'conflict' || !item || !isHandled(outcome, look, item)) return false;
-    // A stream that waits for a removed message needs it back, and a key remembers only the last
-    // replaced message (docs/reference/failures.md).
+    // A stream that waits for a removed message needs it back, and only the last replaced message
+    // of a key counts as handled (docs/reference/failures.md).
     if (reason === 'deliveries' && (letter.isAwaited || replacementsOf(outcome, id).length > 1))
       return false;
     const isAdvised = look.messages.some(
