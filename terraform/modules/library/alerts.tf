@@ -17,6 +17,7 @@ locals {
     PtkOldOutbox = var.alerts.outbox_age_seconds
     PtkLongPause = coalesce(var.alerts.paused_seconds, local.default_paused_seconds)
   }
+  alert_command_help = "Run `npx pubsub-toolkit` with the service's environment variables, which include GOOGLE_CLOUD_PROJECT='${var.project_id}'${local.uses_postgres ? " and DATABASE_URL" : ""}. The module's output `environment` lists the others."
   # A rule names each gauge with underscores and with dots.
   scoped_expressions = {
     for name, rule in local.alert_rules :
@@ -57,7 +58,7 @@ resource "google_monitoring_alert_policy" "gauge" {
   }
 
   documentation {
-    content   = each.value.annotations.description
+    content   = "${each.value.annotations.description}\n\n${local.alert_command_help}"
     mime_type = "text/markdown"
   }
 
