@@ -59,24 +59,28 @@ async function recordedTraffic() {
   };
 }
 
-/** The nodes of a query plan that scan one of the filled tables, or read many rows. */
-function scansIn(plan: Plan, filled: ReadonlySet<unknown>): string[] {
+/**
+ * The nodes of a query plan that scan one of the filled tables, or read many rows.
+ * @param ids the length of the statement's longest list of ids, which depends on timing
+ */
+function scansIn(plan: Plan, filled: ReadonlySet<unknown>, ids: number): string[] {
   const count = (name: string) => Number(plan[name] ?? 0);
   const read = (count('Actual Rows') + count('Rows Removed by Filter')) * count('Actual Loops');
   const type = String(plan['Node Type']);
   const isScan =
     type.includes('Scan') &&
     (read > mostRows || (type === 'Seq Scan' && filled.has(plan['Relation Name'])));
+  // Each id takes its own descent through the index, also if its row does not exist.
+  const lookUps = count('Actual Loops') * (/\bid = ANY/.test(String(plan['Index Cond'])) ? ids : 1);
   // An index scan does not report the entries that it skips, but it reads their pages.
   const isLong =
     type.includes('Index') &&
-    count('Shared Hit Blocks') + count('Shared Read Blocks') >
-      20 + 8 * Math.max(read, count('Actual Loops'));
+    count('Shared Hit Blocks') + count('Shared Read Blocks') > 20 + 8 * Math.max(read, lookUps);
   const own =
     isScan || isLong
       ? [`${type} of ${plan['Index Name'] ?? plan['Relation Name']}: ${read} rows`]
       : [];
-  return [...own, ...(plan.Plans ?? []).flatMap((child) => scansIn(child, filled))];
+  return [...own, ...(plan.Plans ?? []).flatMap((child) => scansIn(child, filled, ids))];
 }
 
 const usual = ['are current', 'are from before the backlog'];
@@ -120,8 +124,12 @@ test.each(searchSize({ usual, search: [...usual, 'were never gathered'] }))(
         .query(`explain (analyze, buffers, format json) ${text}`, values)
         .catch((error) => (error.code === '23505' ? undefined : Promise.reject(error)))
         .finally(rollback);
+      const lists = values
+        .map(String)
+        .filter((value) => value.startsWith('{"') && !value.includes('":'));
+      const ids = Math.max(1, ...lists.map((list) => list.split(',').length));
       const found = explained
-        ? scansIn(explained.rows[0]['QUERY PLAN'][0].Plan, new Set(tables))
+        ? scansIn(explained.rows[0]['QUERY PLAN'][0].Plan, new Set(tables), ids)
         : [];
       if (found.length > 0)
         scans.push(
