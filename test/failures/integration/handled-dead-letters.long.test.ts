@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 import { minute, replayIncidents } from '../support/replay-incident.ts';
 
@@ -78,7 +79,7 @@ test('a replay closes a dead letter whose key the bad deployment could not deriv
 test('an import does not open a dead letter whose message has been handled', async () => {
   const { ptk, replay, open } = await afterIncident(stream);
   await replay();
-  await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-dead-letters'));
+  await storedIn(ptk, 'dead-letters').clear();
   const lines: string[] = [];
   await runCli(
     ['dead-letters', 'import', '--json'],

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { shortenWaitForSeek } from '../../support/time/short-seek-wait.ts';
 import { acceptNew } from '../support/redrive-command.ts';
@@ -40,8 +41,7 @@ test.each([
   if (state === 'replayed') await ptk.subscriptions.replay('billing', { from }).then(runAttempts);
   expect(await ptk.deadLetters.count()).toBe(1);
   await worker.close();
-  if (state === 'deleted')
-    await ptk.firestore.recursiveDelete(ptk.firestore.collection('ptk-dead-letters'));
+  if (state === 'deleted') await storedIn(ptk, 'dead-letters').clear();
 
   failures = 2;
   expect(await acceptNew(environment(), 'dead-letters', '--reason', 'attempts')).toContain(

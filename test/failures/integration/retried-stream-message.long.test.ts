@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 import { minute, replayIncidents } from '../support/replay-incident.ts';
 
@@ -15,8 +16,7 @@ async function causes(key = 'b') {
   return [...lines.join('').matchAll(/"cause": ?"([\w-]+)"/g)].map(([, cause]) => cause);
 }
 
-const recordOf = (ptk: Awaited<ReturnType<typeof afterIncident>>['ptk']) =>
-  ptk.firestore.doc(`ptk-dedup/${dedupIdOf({ consumer: 'mirror', key: 'b' })}`);
+const recordId = dedupIdOf({ consumer: 'mirror', key: 'b' });
 
 test('a failed retry is part of the history of its stream message, until a replay handles the message', async () => {
   const { failing, replay, retry } = await afterIncident(stream);
@@ -58,7 +58,7 @@ test('the former sequence number of a redriven message is not done while the mes
   failing.add('b');
   await acceptNew(environment(), 'dead-letters', '--reason', 'refused');
   await wait();
-  await recordOf(ptk).update({ state: 'running' });
+  await storedIn(ptk, 'dedup').update({ state: 'running' }, recordId);
   expect(await causes()).toEqual(['discarded', 'handler-failed']);
 });
 
@@ -68,7 +68,7 @@ test('the record of a crashed retry is not reported after a replay has handled t
   await replay();
   await reopen();
   // The record that a worker leaves if it dies during a retry before the replay.
-  await recordOf(ptk).update({ state: 'running', seqRef: null, givenUp: null });
+  await storedIn(ptk, 'dedup').update({ state: 'running', seqRef: null, givenUp: null }, recordId);
   await retry();
   await wait(2 * minute);
   expect([handled.join(''), await open(), await causes()]).toEqual(['abc', 0, ['done']]);
@@ -95,7 +95,10 @@ test('a replay of later messages does not repeat the external effects of a crash
   const { ptk, handled, wait, publish, replay, retry, open } = await afterIncident(stream, {
     effects: 'external',
   });
-  await recordOf(ptk).update({ state: 'running', seqRef: null, givenUp: null, leaseMs: 1 });
+  await storedIn(ptk, 'dedup').update(
+    { state: 'running', seqRef: null, givenUp: null, leaseMs: 1 },
+    recordId,
+  );
   const fromMs = time.nowMs();
   await wait(1_000);
   await publish('d');
@@ -106,9 +109,9 @@ test('a replay of later messages does not repeat the external effects of a crash
 
 test("a redrive runs the dead-letter policy's duplicate of a message that its stream has given up", async () => {
   const { ptk, handled, wait } = await afterIncident(stream);
-  const { docs } = await ptk.firestore.collection('ptk-dead-letters').get();
+  const { value: letter } = await ptk.deadLetters.list()[Symbol.asyncIterator]().next();
   const attributes = {
-    ...JSON.parse(docs[0]?.get('message.attributes')),
+    ...letter?.message.attributes,
     ...policyAttributes,
     CloudPubSubDeadLetterSourceSubscription: 'mirror',
     CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,

@@ -2,6 +2,7 @@ import { expect } from 'vitest';
 import type { ConnectOptions } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { shortenWaitForSeek } from '../../support/time/short-seek-wait.ts';
 
@@ -59,10 +60,7 @@ export function replayIncidents() {
      * Takes a snapshot of the dead-letter records.
      * @returns a function that restores them as unresolved, which is how version 0.6.0 leaves them
      */
-    const saveLetters = async () => {
-      const { docs } = await ptk.firestore.collection('ptk-dead-letters').get();
-      return () => Promise.all(docs.map((letter) => letter.ref.set(letter.data())));
-    };
+    const saveLetters = () => storedIn(ptk, 'dead-letters').snapshot();
     const open = () => ptk.deadLetters.count();
     return { ptk, handled, refused, failing, wait, publish, replay, retry, saveLetters, open };
   }

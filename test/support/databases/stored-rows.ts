@@ -11,8 +11,10 @@ type Fields = Record<string, unknown>;
 export type StoredRows = {
   records(): Promise<(Fields & { readonly id: string })[]>;
   count(): Promise<number>;
-  /** Sets fields of every record. */
-  update(fields: Fields): Promise<void>;
+  /** Sets fields of every record, or of the record with this id. */
+  update(fields: Fields, id?: string): Promise<void>;
+  /** @returns a function that writes the current records again */
+  snapshot(): Promise<() => Promise<unknown>>;
   /** Copies the collection's only record to each of these ids. */
   copyTo(ids: readonly string[]): Promise<void>;
   clear(): Promise<void>;
@@ -54,9 +56,14 @@ function inFirestore({ firestore: db }: Project, name: Name): Omit<StoredRows, '
         ...Object.fromEntries(Object.entries(one.data()).map(read)),
         id: one.id,
       })),
-    async update(fields) {
+    async update(fields, id) {
       for (const { ref } of await documents())
-        await ref.update(Object.fromEntries(Object.entries(fields).map(written)));
+        if (ref.id === (id ?? ref.id))
+          await ref.update(Object.fromEntries(Object.entries(fields).map(written)));
+    },
+    async snapshot() {
+      const saved = await documents();
+      return () => Promise.all(saved.map((one) => one.ref.set(one.data())));
     },
     async copyTo(ids) {
       const [original] = await documents();
@@ -84,13 +91,31 @@ function inPostgres({ projectId }: Project, name: Name): Omit<StoredRows, 'count
         id,
         expireAtMs: expiry?.getTime(),
       })),
-    async update(fields) {
+    async snapshot() {
+      const saved = await query(`select id, to_jsonb(t) as row from ${table} t`);
+      return async () => {
+        for (const { id, row } of saved) {
+          await query(`delete from ${table} where id = $1`, id);
+          await query(
+            `insert into ${table} select * from jsonb_populate_record(null::${table}, $1)`,
+            row,
+          );
+        }
+      };
+    },
+    async update(fields, id) {
+      const selected = 'where id = coalesce($2, id)';
       await query(
-        `update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid()`,
+        `update ${table} set record = (record::jsonb || $1)::text, version = gen_random_uuid() ${selected}`,
         fields,
+        id,
       );
       if ('nextAttemptAtMs' in fields)
-        await query(`update ${table} set due_at = $1`, new Date(Number(fields.nextAttemptAtMs)));
+        await query(
+          `update ${table} set due_at = $1 ${selected}`,
+          new Date(Number(fields.nextAttemptAtMs)),
+          id,
+        );
     },
     async copyTo(ids) {
       const copy = `jsonb_populate_record(original, jsonb_build_object('id', copy_id))`;
