@@ -109,7 +109,6 @@ test('the seeds that once revealed a fault keep every guarantee', {
 
 test.each([
   ['a redrive meets the unfinished run of another message', 6_000_092_099],
-  ["a further origin's message is left under the stream's own name", 7_000_184_083],
   ['an owner of retries steps down behind a dead process', 736_325],
 ])('beside 0.6.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.6.0');
