@@ -96,6 +96,16 @@ const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string):
       attemptsSince(outcome, id, beganAtMs).length > 0,
   );
 
+/** An accepted `conflict` opens its key for "the first message of that key to arrive" (docs/reference/failures.md). */
+const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: number): boolean =>
+  sharingKey(outcome, id).some(
+    (other) =>
+      other !== id &&
+      attemptsSince(outcome, other, command.beganAtMs - outcome.plan.setup.leaseMs).some(
+        ({ beganAtMs }) => beganAtMs <= untilMs,
+      ),
+  );
+
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
   if (finishesEarlierRedrive(outcome, command, id)) return false;
@@ -105,18 +115,12 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
   const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs);
   if (attemptsSince(outcome, id, command.beganAtMs).some(({ beganAtMs }) => beganAtMs <= untilMs))
     return false;
-  const isConflict = changes[released]?.reason === 'conflict' && !mayBeReplaced(outcome, id);
-  const isDuplicate = isConflict
-    ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
-    : isKeyHandled(outcome, id, untilMs);
+  const isDuplicate =
+    changes[released]?.reason === 'conflict'
+      ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
+      : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
-  // A `conflict` can return while another message of its key runs (docs/reference/failures.md).
-  const mayConflict = sharingKey(outcome, id).some((other) =>
-    attemptsSince(outcome, other, command.beganAtMs - outcome.plan.setup.leaseMs).some(
-      ({ beganAtMs }) => beganAtMs <= untilMs,
-    ),
-  );
-  if (death?.reason === 'conflict' && mayConflict) return false;
+  if (death?.reason === 'conflict' && isOvertaken(outcome, command, id, untilMs)) return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (death?.reason === 'skipped') return false;
   // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).

@@ -162,13 +162,26 @@ export function sharingKey({ plan: { items } }: Outcome, id: string): string[] {
   return items.flatMap((item) => (item.key === key ? item.id : []));
 }
 
-/** The other messages of a key whose dead letters an operator has retried or redriven. */
-export const replacementsOf = (outcome: Outcome, id: string): string[] =>
-  sharingKey(outcome, id).filter(
-    (other) =>
-      other !== id &&
-      about(outcome.letters, other).some(({ state }) => state === 'retrying' || state === 'held'),
+/**
+ * The other messages of a key that have replaced a message by an instant: an operator's retry or
+ * redrive of their dead letter was in effect after the message first ran.
+ */
+export function replacementsOf(
+  outcome: Outcome,
+  id: string,
+  byMs = Number.POSITIVE_INFINITY,
+): string[] {
+  const [firstRun] = about(outcome.runs, id);
+  if (!firstRun) return [];
+  const isReplacing = (change: LetterChange, index: number, changes: LetterChange[]) => {
+    if (!['retrying', 'held'].includes(change.state) || change.atMs > byMs) return false;
+    const next = changes.slice(index + 1).find(({ letterId }) => letterId === change.letterId);
+    return !next || next.atMs >= firstRun.beganAtMs;
+  };
+  return sharingKey(outcome, id).filter(
+    (other) => other !== id && about(outcome.letters, other).some(isReplacing),
   );
+}
 
 export const covers = ({ published }: Outcome, { of }: Replay, { id, stream }: Item): boolean =>
   about(published, id).some(({ atMs, seq }) =>

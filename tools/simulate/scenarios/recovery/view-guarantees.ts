@@ -74,8 +74,8 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     if (reason === 'conflict' || !item || !isHandled(outcome, look, item)) return false;
     // A stream that waits for a removed message needs it back, and only the last replaced message
     // of a key counts as handled (docs/reference/failures.md).
-    if (reason === 'deliveries' && (letter.isAwaited || replacementsOf(outcome, id).length > 1))
-      return false;
+    const isReplacedEarlier = replacementsOf(outcome, id, look.atMs).length > 1;
+    if (reason === 'deliveries' && (letter.isAwaited || isReplacedEarlier)) return false;
     const isAdvised = look.messages.some(
       ({ diagnosis }) => diagnosis.action === 'retry' && diagnosis.deadLetter?.id === letterId,
     );
