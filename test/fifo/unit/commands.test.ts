@@ -160,17 +160,14 @@ describe('skip', () => {
   });
 
   test('leaves the next message due if the command dies after its write', async () => {
-    const { commands, store, system } = await blockedStream();
-    const postponed: unknown[] = [];
-    const postpone: typeof store.postpone = (...call) => {
-      postponed.push([call[0].seq, call[1]]);
-      return store.postpone(...call);
-    };
+    const { commands, worker, handle, parked, system } = await blockedStream();
+    // A sweep of the blocked stream postpones its parked messages.
+    await system.time.advance(3_600_000);
+    await worker.sweep();
     const sweep = () => Promise.reject(new Error('killed'));
-    await expect(commands({ store: { ...store, postpone }, sweep }).skip('s', 1)).rejects.toThrow(
-      'killed',
-    );
-    expect(postponed).toContainEqual([2, system.clock.nowMs()]);
+    await expect(commands({ sweep }).skip('s', 1)).rejects.toThrow('killed');
+    await worker.sweep();
+    expect([handle.runs, parked()]).toEqual([[1, 2, 3], []]);
   });
 
   test('continues past a sequence number that never arrived', async () => {
