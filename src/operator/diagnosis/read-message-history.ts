@@ -125,6 +125,11 @@ function placeOfRecord(
 /** How many of a stream's replays are searched for the latest run of a message. */
 const maxRounds = 5;
 
+const unreadRounds = {
+  what: 'runs in earlier replays',
+  why: `only the last ${maxRounds} replays of the stream were searched`,
+};
+
 /** The latest round comes first. Later replays need not have covered the message. */
 const roundsToRead = (of: {
   readonly consumer: string;
@@ -158,11 +163,12 @@ async function readConsumerRows(
   for (const { consumer } of laterRounds.splice(Math.max(affordable(search, cost), 1)))
     unchecked.add(consumer);
   const replayed = await recordsOf(search.reading, rows.keys, laterRounds.flatMap(roundsToRead));
-  return rounds.flatMap(({ consumer, position, isAhead }): ConsumerRows[] => {
+  return rounds.flatMap(({ consumer, position, round, isAhead }): ConsumerRows[] => {
     const record = [...replayed, ...(isAhead ? [] : records)].find(
       (one) => one.consumer === consumer && isAt(place, placeOfRecord(rows, one)),
     );
-    return record || position ? [{ consumer, record, ...position }] : [];
+    const hasUnreadRounds = !isAhead && round > maxRounds && !(record && replayed.includes(record));
+    return record || position ? [{ consumer, record, ...position, hasUnreadRounds }] : [];
   });
 }
 
@@ -234,7 +240,8 @@ async function readHistory(
   const { consumer, record, cursor, parked, orderedAs } = ofConsumer;
   const waiting = waitingStreamOf(place, ofConsumer);
   const head = waiting && (await readHead(reading, waiting).catch(unlessUnreadable));
-  const { letter, notChecked } = await readLetter(search, here, ofConsumer);
+  const { letter, notChecked: ofLetter } = await readLetter(search, here, ofConsumer);
+  const notChecked = ofConsumer.hasUnreadRounds ? [...(ofLetter ?? []), unreadRounds] : ofLetter;
   const orderingQueue = record && (await readOrderingQueue(reading, record.consumer, record));
   const found = { place, entry, delay, cursor, parked };
   const topic = entry?.topic ?? delay?.target;

@@ -174,6 +174,8 @@ export type ConsumerRows = {
   readonly parked?: ParkedRow | undefined;
   readonly record?: FoundRecord | undefined;
   readonly orderedAs?: string;
+  /** Whether the message may have a later record, in a replay that was not searched. */
+  readonly hasUnreadRounds?: boolean;
 };
 
 /** Each consumer's dedup records of the keys, from the store or else from Redis. */
