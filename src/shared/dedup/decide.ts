@@ -173,6 +173,10 @@ export const isDuplicateOrConflict = <Decision extends { readonly kind: string }
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;
 
+/** How long a run still holds its key; 0 if no run does. */
+export const leaseLeftMs = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): number =>
+  record.state === 'running' ? Math.max(writtenAtMs + record.leaseMs - nowMs, 0) : 0;
+
 export const reopeningOf = ({ replay, firstSeenAtMs }: DedupRecord): DedupRecord['replay'] =>
   replay?.seenMs === firstSeenAtMs ? replay : undefined;
 

@@ -5,6 +5,7 @@ import {
   formatFault,
   isReplaced,
   isSameContent,
+  leaseLeftMs,
 } from './decide.ts';
 
 /**
@@ -112,13 +113,9 @@ const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...(record.givenUp && { givenUp: null }),
 });
 
-function hindranceOf({
-  record,
-  writtenAtMs,
-  nowMs,
-}: Stored<DedupRecord>): RedriveDecision | undefined {
-  const found = formatFault(record);
+function hindranceOf(current: Stored<DedupRecord>): RedriveDecision | undefined {
+  const found = formatFault(current.record);
   if (found !== undefined) return { kind: 'unreadable', found };
-  const leftMs = record.state === 'running' ? writtenAtMs + record.leaseMs - nowMs : 0;
+  const leftMs = leaseLeftMs(current);
   return leftMs > 0 ? { kind: 'busy', retryAfterMs: leftMs } : undefined;
 }

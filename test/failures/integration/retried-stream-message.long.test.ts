@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import { maxStarts } from '../../../src/shared/failures/dead-letters/decide.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { acceptNew } from '../support/redrive-command.ts';
@@ -9,12 +10,15 @@ import { minute, replayIncidents } from '../support/replay-incident.ts';
 const { time, environment, afterIncident } = replayIncidents();
 const stream = { stream: 's' };
 
-/** The cause in each history that `message KEY` shows. */
-async function causes(key = 'b') {
+async function report(key: string, ...flags: string[]) {
   const lines: string[] = [];
-  await runCli(['message', key, '--json'], environment(), (line) => void lines.push(line));
-  return [...lines.join('').matchAll(/"cause": ?"([\w-]+)"/g)].map(([, cause]) => cause);
+  await runCli(['message', key, ...flags], environment(), (line) => void lines.push(line));
+  return lines.join('');
 }
+
+/** The cause in each history that `message KEY` shows. */
+const causes = async (key = 'b') =>
+  [...(await report(key, '--json')).matchAll(/"cause": ?"([\w-]+)"/g)].map(([, cause]) => cause);
 
 const recordId = dedupIdOf({ consumer: 'mirror', key: 'b' });
 
@@ -82,6 +86,31 @@ test('a message is still done after a later replay that does not cover it', asyn
   await publish('d');
   await replay(fromMs);
   expect(await causes()).toEqual(['done']);
+});
+
+test('`message KEY` says so if it has not searched all replays of a stream', async () => {
+  const { ptk, replay } = await afterIncident(stream);
+  await replay();
+  const isIncompleteIn = async (round: number) => {
+    await storedIn(ptk, 'cursors').update({ round });
+    return (await report('b')).includes('only the last 5 replays');
+  };
+  expect([await isIncompleteIn(5), await isIncompleteIn(6)]).toEqual([false, true]);
+});
+
+test('a retry that has crashed too often is a dead letter again, and not a running message', async () => {
+  const { ptk, handled, wait, open } = await afterIncident({});
+  await ptk.subscriptions.pause('mirror');
+  await wait(15_000);
+  await ptk.deadLetters.retry({ consumer: 'mirror' });
+  // The records that a worker leaves if it dies during the last start of a retry.
+  await storedIn(ptk, 'dedup').update({ state: 'running', givenUp: null, leaseMs: 500 }, recordId);
+  await storedIn(ptk, 'dead-letters').update({ starts: maxStarts });
+  await ptk.subscriptions.resume('mirror');
+  await wait(2 * minute);
+  expect([handled, await open()]).toEqual([[], 1]);
+  await ptk.deadLetters.discard({ key: 'b' });
+  expect(await causes()).toEqual(['discarded']);
 });
 
 test('a correction without a stream keeps its own history', async () => {

@@ -8,6 +8,7 @@ import {
   isReplaced,
   isSameContent,
   isWithinTtl,
+  leaseLeftMs,
   reopeningOf,
 } from '../../dedup/decide.ts';
 import { isGivenUp, markedGivenUp } from '../../dedup/retrying.ts';
@@ -111,17 +112,18 @@ export type EarlierRoundDecision =
   | { readonly kind: 'write'; readonly write: DedupRecord };
 
 /**
- * What a retry does with the key's record of a round that it has left. Only a retry's own record,
- * which has no sequence number but the id of the retried message, is marked as given up, and not before its lease has ended.
+ * Decides what a retry does with its key's record from an earlier replay round. The retry marks only
+ * its own record as given up, and only after that record's lease has ended. Its own record has the
+ * id of the retried message, and no sequence number.
  */
 export function decideEarlierRound(
   run: Stored<DedupRecord>,
   messageId: string,
 ): EarlierRoundDecision {
-  const { record, writtenAtMs, nowMs } = run;
+  const { record } = run;
   const isOwn = !record.seqRef && record.messageId === messageId;
   if (formatFault(record) !== undefined || !isOwn) return { kind: 'keep' };
-  const ms = record.state === 'running' ? Math.ceil(writtenAtMs + record.leaseMs - nowMs) : 0;
+  const ms = Math.ceil(leaseLeftMs(run));
   if (ms > 0) return { kind: 'wait', ms };
   const write = markedGivenUp(run);
   return write ? { kind: 'write', write } : { kind: 'keep' };

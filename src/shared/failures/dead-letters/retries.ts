@@ -22,7 +22,7 @@ import {
 } from '../../core/records.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
-import { type Claim, type DedupRecord, isWithinTtl } from '../../dedup/decide.ts';
+import { type Claim, type DedupRecord, isWithinTtl, leaseLeftMs } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRerun } from '../../dedup/redrive.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
@@ -118,6 +118,10 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     if (!parts.hasRoomFor({ bodyBytes: bodyBytesOf(current.record), isRetry: true })) return false;
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
+    // The dedup record of the last start can only be marked as given up after its lease has ended.
+    const lastRun = record.state === 'dead' ? await readRun(parts, record) : undefined;
+    const heldMs = lastRun ? leaseLeftMs(lastRun) : 0;
+    if (heldMs > 0) return setDue(parts, id, current, Math.ceil(current.nowMs + heldMs));
     const { version } = current;
     const put = await markingIfDead(parts, record, () =>
       settledPut(parts, id, record, version, record.keepMs),
