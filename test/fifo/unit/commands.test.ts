@@ -160,10 +160,13 @@ describe('skip', () => {
   });
 
   test('leaves the next message due if the command dies after its write', async () => {
-    const { commands, worker, handle, parked, system } = await blockedStream();
-    // A sweep of the blocked stream postpones its parked messages.
-    await system.time.advance(3_600_000);
-    await worker.sweep();
+    const { commands, worker, handle, parked, store, system } = await blockedStream();
+    // A sweep postpones a message that waits behind a gap.
+    for (const seq of [2, 3])
+      await store.postpone(
+        { consumer: 'c', stream: 's', epoch: 100, seq },
+        system.clock.nowMs() + 3_600_000,
+      );
     const sweep = () => Promise.reject(new Error('killed'));
     await expect(commands({ sweep }).skip('s', 1)).rejects.toThrow('killed');
     await worker.sweep();
