@@ -6,6 +6,7 @@ import {
   isReplaced,
   isSameContent,
   leaseLeftMs,
+  reopeningOf,
 } from './decide.ts';
 
 /**
@@ -64,10 +65,12 @@ export function decideRedrive(
 const maxFormerSupersedes = 20;
 
 /** Without this list, a message that was replaced earlier could run again while the key is not done. */
-const formerSupersedesOf = ({ supersedes, formerSupersedes = [] }: DedupRecord) =>
-  supersedes && {
-    formerSupersedes: [...new Set([...formerSupersedes, supersedes])].slice(-maxFormerSupersedes),
-  };
+function formerSupersedesOf({ supersedes, formerSupersedes }: DedupRecord): Partial<DedupRecord> {
+  // A list without `supersedes` is left over from an expired record.
+  if (!supersedes) return formerSupersedes ? { formerSupersedes: [] } : {};
+  const all = new Set([...(formerSupersedes ?? []), supersedes]);
+  return { formerSupersedes: [...all].slice(-maxFormerSupersedes) };
+}
 
 /**
  * Like `decideRedrive`, for a dead letter that is unrelated to its key and has no recorded
@@ -89,9 +92,10 @@ export function decideResend(
 }
 
 /**
- * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. A
- * message that has only used up its attempts does not replace the unfinished run of another message,
- * because that message would then count as a duplicate without having been handled.
+ * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. The
+ * decision neither replaces nor completes the unfinished run of another message, because that
+ * message would then count as a duplicate without having been handled. An `abandoned` dead letter
+ * is the exception, because the operator decides on exactly that run.
  */
 export function decideRerun(
   current: Stored<DedupRecord> | undefined,
@@ -101,10 +105,17 @@ export function decideRerun(
   if (!fingerprint) return decideResend(current, runId);
   const isOtherRun =
     current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
-  return isOtherRun && reason === 'attempts' && as === 'accept-new'
-    ? decideResend(current, runId)
-    : decideRedrive(current, { fingerprint, runId, as });
+  if (isOtherRun && reason !== 'abandoned') {
+    if (as === 'keep-old') return hindranceOf(current) ?? { kind: 'settled' };
+    if (reason === 'attempts' || needsRedelivery(current.record))
+      return decideResend(current, runId);
+  }
+  return decideRedrive(current, { fingerprint, runId, as });
 }
+
+/** Whether the message of a crashed run has no dead letter, and was not handled before a replay. */
+const needsRedelivery = (record: DedupRecord): boolean =>
+  !record.givenUp && !reopeningOf(record)?.wasDone;
 
 const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...record,

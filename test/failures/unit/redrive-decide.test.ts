@@ -197,7 +197,8 @@ test.each([
   ['attempts', 'running', null],
   ['attempts', 'done', 'other'],
   ['abandoned', 'running', 'other'],
-  ['conflict', 'running', 'other'],
+  ['conflict', 'running', null],
+  ['conflict', 'done', 'other'],
 ] as const)(
   'a dead letter for %s and another message that is %s: it replaces %s',
   (reason, state, supersedes) => {
@@ -209,6 +210,38 @@ test.each([
     });
   },
 );
+
+test.each([
+  ['conflict', 'accept-new'],
+  ['conflict', 'keep-old'],
+  ['attempts', 'keep-old'],
+] as const)('resolving %s as %s does not drop another message that has crashed', (reason, as) => {
+  const crashed = storedRecord({ state: 'running', fingerprint: 'other', attempts: 1 }, 3_600_000);
+  const decision = decideRerun(crashed, { reason, fingerprint: 'new' }, { runId: 'r', as });
+  const current = 'write' in decision ? storedRecord(decision.write, 1_000) : crashed;
+  expect(decideClaim(current, { ...claim, fingerprint: 'other' }).kind).toBe('run');
+});
+
+test.each([
+  ['was given up', { givenUp: true, leaseMs: 0 }],
+  [
+    'was handled before a replay',
+    { firstSeenAtMs: 1, replay: { atMs: 2, untilMs: 3, wasDone: true, seenMs: 1 } },
+  ],
+] as const)('an accepted conflict replaces a crashed message that %s', (_, changes) => {
+  const crashed = storedRecord({ state: 'running', fingerprint: 'other', ...changes }, 3_600_000);
+  const letter = { reason: 'conflict', fingerprint: 'new' };
+  expect(decideRerun(crashed, letter, { runId: 'r', as: 'accept-new' })).toMatchObject({
+    write: { fingerprint: 'new', supersedes: 'other' },
+  });
+});
+
+test('the first replacement under a key clears the list that an expired record has left', () => {
+  const done = storedRecord({ state: 'done', fingerprint: 'x', formerSupersedes: ['expired'] }, 0);
+  expect(decideRedrive(done, { runId: 'r', as: 'accept-new', fingerprint: 'y' })).toMatchObject({
+    write: { supersedes: 'x', formerSupersedes: [] },
+  });
+});
 
 test.each([
   ['waits for its run', { state: 'failed' }],
