@@ -61,6 +61,7 @@ export function createRunSearch(
       // In the first round, the consumer recognizes the duplicate itself.
       isHandled: deduplicates && currentRound > 0 && isHandledMeanwhile(runs),
       isConflict: deduplicates && isDone && !isRecordedAsHandled(runs),
+      isPassed: runs.cursor?.epoch === epoch && seq <= runs.cursor.last,
     };
   };
 }

@@ -55,6 +55,8 @@ interface FoundRuns {
   readonly isHandled: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
+  /** Whether the cursor of the message's stream has passed its sequence number. */
+  readonly isPassed?: boolean;
 }
 
 export type FindRuns = (info: DeadLetterInfo, stored?: DeadLetterRecord) => Promise<FoundRuns>;
@@ -211,7 +213,7 @@ export function acceptNew(parts: AcceptParts): Decide {
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
     if (verdict.kind !== 'run') return verdict;
-    const sent = asStored(info, parts.stored?.recordOf(info));
+    const sent = verdict.isPassed ? asStored(info, parts.stored?.recordOf(info)) : info;
     const outcome = parts.dryRun ? verdict : await republish(parts, sent, topic, topicOf);
     if (outcome.kind !== 'run') return outcome;
     if (objection) return { ...left(objection.why), isPublished: true };
@@ -222,7 +224,8 @@ export function acceptNew(parts: AcceptParts): Decide {
 
 /**
  * Pub/Sub's dead-letter policy can forward a duplicate of a message that its stream has given up.
- * The redrive of that duplicate closes the stored dead letter, so it needs a new sequence number too.
+ * The redrive of that duplicate closes the stored dead letter, so it needs a new sequence number
+ * too, unless a replay or a new epoch makes the stream wait for the old number.
  */
 const asStored = (info: DeadLetterInfo, record: DeadLetterRecord | undefined): DeadLetterInfo =>
   info.reason === 'deliveries' && record?.state === 'dead' && consumesSequence(record.reason)
@@ -348,7 +351,7 @@ async function recordDecision(
   parts: AcceptParts,
   info: DeadLetterInfo,
   letter?: DeadLetterRecord,
-): Promise<RedriveOutcome> {
+): Promise<RedriveOutcome & { readonly isPassed?: boolean | undefined }> {
   const { as, dryRun, recordOf, findRuns, stored } = parts;
   const taken = dryRun ? undefined : await stored?.hold(info);
   if (taken !== undefined) return left(taken);
@@ -363,7 +366,8 @@ async function recordDecision(
       const outcome = await writeDecision(parts, info, id);
       if (outcome.kind === 'left') return outcome;
     }
-    return { kind: 'run', note: runs?.isConflict ? conflictNote : undefined };
+    const note = runs?.isConflict ? conflictNote : undefined;
+    return { kind: 'run', note, isPassed: runs?.isPassed };
   } catch (error) {
     rethrowUnless(error, 'RECORD_UNREADABLE');
     return left(textOf(error));

@@ -104,7 +104,9 @@ async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled
   const buffered: (Pulled & SequenceRef)[] = [];
   for await (const item of all) {
     const { isSequenceConsumed, reason, sequenceRef } = item.info;
-    const place = (isSequenceConsumed || reason === 'unknown') && sequenceRef;
+    // A duplicate from Pub/Sub's dead-letter policy can get a new sequence number too.
+    const needsOrder = isSequenceConsumed || reason === 'unknown' || reason === 'deliveries';
+    const place = needsOrder && sequenceRef;
     if (place) buffered.push({ ...item, ...place });
     else yield item;
     if (buffered.length === maxBuffered) yield* buffered.splice(0).sort(bySequence);

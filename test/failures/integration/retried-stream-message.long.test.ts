@@ -2,7 +2,6 @@ import { expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { maxStarts } from '../../../src/shared/failures/dead-letters/decide.ts';
-import { policyAttributes } from '../../support/data/given-up-messages.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 import { minute, replayIncidents } from '../support/replay-incident.ts';
@@ -134,19 +133,4 @@ test('a replay of later messages does not repeat the external effects of a crash
   await replay(fromMs);
   await retry();
   expect([handled.join(''), await open()]).toEqual(['dd', 1]);
-});
-
-test("a redrive runs the dead-letter policy's duplicate of a message that its stream has given up", async () => {
-  const { ptk, handled, wait } = await afterIncident(stream);
-  const { value: letter } = await ptk.deadLetters.list()[Symbol.asyncIterator]().next();
-  const attributes = {
-    ...letter?.message.attributes,
-    ...policyAttributes,
-    CloudPubSubDeadLetterSourceSubscription: 'mirror',
-    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
-  };
-  await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from('b'), attributes });
-  await acceptNew(environment(), 'dead-letters', '--reason', 'deliveries');
-  await wait(1_000);
-  expect(handled).toEqual(['b']);
 });

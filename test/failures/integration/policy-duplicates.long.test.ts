@@ -1,0 +1,60 @@
+import { expect, test } from 'vitest';
+import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { acceptNew } from '../support/redrive-command.ts';
+import { replayIncidents } from '../support/replay-incident.ts';
+
+const { environment, afterIncident } = replayIncidents();
+
+/** A stream in which b is a dead letter, with a stand-in for Pub/Sub's dead-letter policy. */
+async function withPolicy() {
+  const incident = await afterIncident({ stream: 's' });
+  const { ptk, wait } = incident;
+  const attributesOf = async (key: string) => {
+    const { value } = await ptk.deadLetters.list({ key })[Symbol.asyncIterator]().next();
+    return value?.message.attributes;
+  };
+  const forward = async (key: string) => {
+    const attributes = {
+      ...(await attributesOf(key)),
+      ...policyAttributes,
+      CloudPubSubDeadLetterSourceSubscription: 'mirror',
+      CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+    };
+    await ptk.pubsub.topic('dead-letters').publishMessage({ data: Buffer.from(key), attributes });
+  };
+  const redrive = async (...flags: string[]) => {
+    await acceptNew(environment(), 'dead-letters', ...flags);
+    await wait(1_000);
+  };
+  return { ...incident, attributesOf, forward, redrive };
+}
+
+test('a redrive runs the duplicate of a message that its stream has given up', async () => {
+  const { handled, forward, redrive } = await withPolicy();
+  await forward('b');
+  await redrive('--reason', 'deliveries');
+  expect(handled).toEqual(['b']);
+});
+
+test('the duplicate keeps its sequence number if a replay waits for that number', async () => {
+  const { ptk, handled, wait, publish, attributesOf, forward, redrive } = await withPolicy();
+  const attributes = { ...(await attributesOf('b')), 'ptk-key': 'c', 'ptk-seq': '3' };
+  await ptk.streams.replay('mirror', 's', 2, { force: true });
+  await wait(15_000);
+  await forward('b');
+  await ptk.pubsub.topic('events').publishMessage({ data: Buffer.from('c'), attributes });
+  await publish('d');
+  expect(handled).toEqual([]);
+  await redrive('--reason', 'deliveries');
+  expect(handled).toEqual(['b', 'c', 'd']);
+});
+
+test('the duplicate does not overtake an earlier dead letter of its stream', async () => {
+  const { handled, refused, publish, forward, redrive } = await withPolicy();
+  refused.add('d');
+  await publish('d');
+  refused.clear();
+  await forward('d');
+  await redrive();
+  expect(handled).toEqual(['b', 'd']);
+});
