@@ -51,7 +51,8 @@ export function createRunSearch(
 
     const message = asDelivered(deadLetter, source, originId);
     const runs = await readLaterRuns(await openParts(), letter, message);
-    const currentRound = runs.cursor?.round ?? 0;
+    const { cursor } = runs;
+    const currentRound = cursor?.round ?? 0;
     const isDone =
       runs.run?.record.state === 'done' && isWithinTtl(runs.run) && runs.round === currentRound;
     const deduplicates = !runsDuplicates(await registered(), consumer);
@@ -61,7 +62,7 @@ export function createRunSearch(
       // In the first round, the consumer recognizes the duplicate itself.
       isHandled: deduplicates && currentRound > 0 && isHandledMeanwhile(runs),
       isConflict: deduplicates && isDone && !isRecordedAsHandled(runs),
-      isPassed: runs.cursor?.epoch === epoch && seq <= runs.cursor.last,
+      isPassed: !!cursor && (epoch === cursor.epoch ? seq <= cursor.last : epoch < cursor.epoch),
     };
   };
 }

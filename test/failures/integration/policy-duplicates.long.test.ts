@@ -3,7 +3,7 @@ import { policyAttributes } from '../../support/data/given-up-messages.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 import { replayIncidents } from '../support/replay-incident.ts';
 
-const { environment, afterIncident } = replayIncidents();
+const { time, environment, afterIncident } = replayIncidents();
 
 /** A stream in which b is a dead letter, with a stand-in for Pub/Sub's dead-letter policy. */
 async function withPolicy() {
@@ -47,6 +47,29 @@ test('the duplicate keeps its sequence number if a replay waits for that number'
   expect(handled).toEqual([]);
   await redrive('--reason', 'deliveries');
   expect(handled).toEqual(['b', 'c', 'd']);
+});
+
+test('the duplicate runs after its stream has moved to a later epoch', async () => {
+  const { ptk, handled, refused, wait, forward, redrive } = await withPolicy();
+  const publishIn = async (epoch: number, key: string) => {
+    const attributes = {
+      'ptk-key': key,
+      'ptk-stream': 't',
+      'ptk-epoch': `${epoch}`,
+      'ptk-seq': '1',
+    };
+    await ptk.pubsub.topic('events').publishMessage({ data: Buffer.from(key), attributes });
+    await wait(1_000);
+  };
+  const epoch = time.nowMs();
+  refused.add('x');
+  await publishIn(epoch, 'x');
+  refused.clear();
+  await forward('x');
+  await ptk.streams.reset('mirror', 't', { epoch: epoch + 5, force: true });
+  await publishIn(epoch + 5, 'y');
+  await redrive('--reason', 'deliveries');
+  expect(handled).toEqual(['y', 'x']);
 });
 
 test('the duplicate does not overtake an earlier dead letter of its stream', async () => {
