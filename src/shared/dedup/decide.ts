@@ -36,7 +36,10 @@ export type DedupRecord = Phased & {
    * message remain duplicates.
    */
   readonly supersedes: string | null;
-  /** The earlier values of `supersedes`. Copies of those messages are conflicts. */
+  /**
+   * The earlier values of `supersedes`, and the fingerprints of crashed runs that an accepted
+   * conflict has displaced. Copies of those messages are conflicts.
+   */
   readonly formerSupersedes?: readonly string[];
   readonly seqRef: SequenceRef | null;
   /** The message id of the latest run; empty for work without a message. */
@@ -222,7 +225,7 @@ export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Cla
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 
-/** Whether a message was handled under the key, and replaced before the latest replacement. */
+/** Whether a message has run under the key, and is listed in `formerSupersedes`. */
 const wasReplacedEarlier = (record: DedupRecord, claim: Claim): boolean =>
   Boolean(record.supersedes && record.formerSupersedes?.some((one) => isKnownBy(one, claim))) &&
   !isSameContent(record, claim);

@@ -1,5 +1,6 @@
 import type { Stored } from '../core/ports.ts';
 import {
+  anyContent,
   type Content,
   type DedupRecord,
   formatFault,
@@ -65,11 +66,16 @@ export function decideRedrive(
 const maxFormerSupersedes = 20;
 
 /** Without this list, a message that was replaced earlier could run again while the key is not done. */
-function formerSupersedesOf({ supersedes, formerSupersedes }: DedupRecord): Partial<DedupRecord> {
+const formerSupersedesOf = (record: DedupRecord): Partial<DedupRecord> =>
+  record.supersedes || record.formerSupersedes
+    ? { formerSupersedes: formerSupersedesWith(record, record.supersedes) }
+    : {};
+
+function formerSupersedesWith(record: DedupRecord, fingerprint: string | null): string[] {
   // A list without `supersedes` is left over from an expired record.
-  if (!supersedes) return formerSupersedes ? { formerSupersedes: [] } : {};
-  const all = new Set([...(formerSupersedes ?? []), supersedes]);
-  return { formerSupersedes: [...all].slice(-maxFormerSupersedes) };
+  const all = new Set(record.supersedes ? record.formerSupersedes : []);
+  if (fingerprint) all.add(fingerprint);
+  return [...all].slice(-maxFormerSupersedes);
 }
 
 /**
@@ -92,9 +98,9 @@ export function decideResend(
 }
 
 /**
- * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. The
- * decision neither replaces nor completes the unfinished run of another message, because that
- * message would then count as a duplicate without having been handled. An `abandoned` dead letter
+ * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. If
+ * another message has an unfinished run, the decision must not make that message a duplicate,
+ * because it has not been handled. An `abandoned` dead letter
  * is the exception, because the operator decides on exactly that run.
  */
 export function decideRerun(
@@ -107,15 +113,30 @@ export function decideRerun(
     current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
   if (isOtherRun && reason !== 'abandoned') {
     if (as === 'keep-old') return hindranceOf(current) ?? { kind: 'settled' };
-    if (reason === 'attempts' || needsRedelivery(current.record))
-      return decideResend(current, runId);
+    if (reason === 'attempts') return decideResend(current, runId);
+    if (!reopeningOf(current.record)?.wasDone)
+      return hindranceOf(current) ?? displacing(current.record, fingerprint, runId);
   }
   return decideRedrive(current, { fingerprint, runId, as });
 }
 
-/** Whether the message of a crashed run has no dead letter, and was not handled before a replay. */
-const needsRedelivery = (record: DedupRecord): boolean =>
-  !record.givenUp && !reopeningOf(record)?.wasDone;
+/**
+ * Gives the key of a crashed run to an accepted conflict. Copies of the crashed message become
+ * conflicts, so they are neither dropped nor repeated without an operator's decision.
+ */
+function displacing(record: DedupRecord, fingerprint: string, runId: string): RedriveDecision {
+  const write: DedupRecord = {
+    ...revised(record, runId),
+    state: 'failed',
+    attempts: 0,
+    result: null,
+    fingerprint,
+    // Any value gives the conflict its own idempotency key, and this one matches no message.
+    supersedes: record.supersedes ?? anyContent,
+    formerSupersedes: formerSupersedesWith(record, record.fingerprint),
+  };
+  return { kind: 'write', write, runs: true };
+}
 
 const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...record,

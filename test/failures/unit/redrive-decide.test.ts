@@ -1,5 +1,11 @@
 import { describe, expect, test } from 'vitest';
-import { type DedupRecord, decideClaim, duplicateKind } from '../../../src/shared/dedup/decide.ts';
+import {
+  anyContent,
+  type DedupRecord,
+  decideClaim,
+  duplicateKind,
+  effectKeyOf,
+} from '../../../src/shared/dedup/decide.ts';
 import {
   decideRedrive,
   decideRerun,
@@ -197,7 +203,7 @@ test.each([
   ['attempts', 'running', null],
   ['attempts', 'done', 'other'],
   ['abandoned', 'running', 'other'],
-  ['conflict', 'running', null],
+  ['conflict', 'running', anyContent],
   ['conflict', 'done', 'other'],
 ] as const)(
   'a dead letter for %s and another message that is %s: it replaces %s',
@@ -212,28 +218,49 @@ test.each([
 );
 
 test.each([
-  ['conflict', 'accept-new'],
-  ['conflict', 'keep-old'],
-  ['attempts', 'keep-old'],
-] as const)('resolving %s as %s does not drop another message that has crashed', (reason, as) => {
-  const crashed = storedRecord({ state: 'running', fingerprint: 'other', attempts: 1 }, 3_600_000);
-  const decision = decideRerun(crashed, { reason, fingerprint: 'new' }, { runId: 'r', as });
-  const current = 'write' in decision ? storedRecord(decision.write, 1_000) : crashed;
-  expect(decideClaim(current, { ...claim, fingerprint: 'other' }).kind).toBe('run');
-});
+  ['conflict', 'accept-new', 'conflict'],
+  ['conflict', 'keep-old', 'run'],
+  ['attempts', 'keep-old', 'run'],
+] as const)(
+  'after resolving %s as %s, another message that has crashed gets: %s',
+  (reason, as, kind) => {
+    const crashed = storedRecord(
+      { state: 'running', fingerprint: 'other', attempts: 1 },
+      3_600_000,
+    );
+    const decision = decideRerun(crashed, { reason, fingerprint: 'new' }, { runId: 'r', as });
+    const current = 'write' in decision ? storedRecord(decision.write, 1_000) : crashed;
+    expect(decideClaim(current, { ...claim, fingerprint: 'other' }).kind).toBe(kind);
+  },
+);
+
+const acceptAfterCrash = (changes: object) => {
+  const crashed = storedRecord({ state: 'running', fingerprint: 'other', ...changes }, 1_000);
+  const letter = { reason: 'conflict', fingerprint: 'new' };
+  const decision = decideRerun(crashed, letter, { runId: 'r', as: 'accept-new' });
+  if (decision.kind !== 'write') throw new Error('nothing is written');
+  return storedRecord(decision.write, 0);
+};
 
 test.each([
+  ['awaits its redelivery', {}],
   ['was given up', { givenUp: true, leaseMs: 0 }],
-  [
-    'was handled before a replay',
-    { firstSeenAtMs: 1, replay: { atMs: 2, untilMs: 3, wasDone: true, seenMs: 1 } },
-  ],
-] as const)('an accepted conflict replaces a crashed message that %s', (_, changes) => {
-  const crashed = storedRecord({ state: 'running', fingerprint: 'other', ...changes }, 3_600_000);
-  const letter = { reason: 'conflict', fingerprint: 'new' };
-  expect(decideRerun(crashed, letter, { runId: 'r', as: 'accept-new' })).toMatchObject({
-    write: { fingerprint: 'new', supersedes: 'other' },
-  });
+  ['was accepted itself', { supersedes: 'first' }],
+] as const)(
+  'an accepted conflict runs under its own key beside a crashed message that %s',
+  (_, changes) => {
+    const current = acceptAfterCrash(changes);
+    const kinds = ['new', 'other'].map(
+      (fingerprint) => decideClaim(current, { ...claim, effects: 'external', fingerprint }).kind,
+    );
+    expect(kinds).toEqual(['run', 'conflict']);
+    expect(effectKeyOf(current.record)).not.toBe(current.record.key);
+  },
+);
+
+test('an accepted conflict replaces a crashed message that was handled before a replay', () => {
+  const replay = { atMs: 2, untilMs: 3, wasDone: true, seenMs: 1 };
+  expect(acceptAfterCrash({ firstSeenAtMs: 1, replay }).record.supersedes).toBe('other');
 });
 
 test('the first replacement under a key clears the list that an expired record has left', () => {
