@@ -201,7 +201,8 @@ const skipping =
     if (risk && !force && !isConsumerNamed)
       return { kind: 'refused', reason: `${risk} Pass --force to skip it anyway.` };
     const outcome = await commands.skip(stream, seq, { force });
-    return risk && outcome.kind === 'done' ? { ...outcome, warning: risk } : outcome;
+    if (!risk || outcome.kind !== 'done') return outcome;
+    return { ...outcome, warning: outcome.warning ? `${risk} Also, ${outcome.warning}` : risk };
   };
 
 function riskOfSkipping(

@@ -13,6 +13,7 @@ import {
 } from '../../shared/fifo/cursor.ts';
 import { readCursor, readParked } from '../../shared/fifo/cursor-access.ts';
 import { resumeWarningOf } from '../../shared/fifo/decide-state.ts';
+import { skipWarningOf } from '../../shared/fifo/replay/decide-replay.ts';
 import { replayedFrom } from '../../shared/fifo/replay/rewind.ts';
 import { decideSkipAfterRestore } from '../../shared/fifo/restore/decide-restore.ts';
 import type { StreamPosition } from '../../shared/fifo/store.ts';
@@ -172,14 +173,17 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       if ((await holdsAsideMessages(context, stream)) && !(await readCursor(context, stream)))
         return skipBeforeAside(stream, seq, force);
       const first = await missingFirst(stream);
-      return await change(stream, force, (cursor) => {
+      let warning: string | undefined;
+      const result = await change(stream, force, (cursor) => {
         if (!cursor && first?.seq === seq)
           return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
         if (!cursor) return `${noCursor(stream)}; use reset to create one`;
         if (cursor.last + 1 !== seq)
           return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
+        warning = skipWarningOf(stream, cursor);
         return skippingNext(context, stream);
       });
+      return result.kind === 'done' && warning ? { ...result, warning } : result;
     },
 
     async resume(stream, { force } = {}) {

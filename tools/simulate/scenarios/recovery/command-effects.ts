@@ -188,6 +188,10 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   if (attemptsSince(outcome, id, settledMs).length > 0 || mayBeReplaced(outcome, id)) return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
   if (about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs)) return false;
+  // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).
+  const isLeftOut = ({ leftOut, endedAtMs }: Command) =>
+    leftOut.has(id) && endedAtMs >= command.beganAtMs;
+  if (commandsOf(outcome, 'skip').some(isLeftOut)) return false;
   const isEnded = commandsOf(outcome, 'cancelReplay', 'replay').some(
     (other) => other !== command && (other.endedAtMs >= command.beganAtMs || other.end !== 'done'),
   );

@@ -62,6 +62,25 @@ function idsSelected({ seen, items }: World, filter: DeadLetterFilter, fromMs: n
 const lettersFor = ({ letters }: World, machine: Machine) =>
   machine.reach(letters.box, 'SERVICE_UNAVAILABLE');
 
+/** Notes which messages the skip takes out of a replay. A skip that finishes must warn of that. */
+async function skip(
+  world: World,
+  operator: Operator,
+  { stream, seq }: Extract<Order, { readonly kind: 'skip' }>,
+  { leftOut }: Command,
+) {
+  const leaveOutIf = (isLeftOut: boolean) => {
+    leftOut.clear();
+    for (let earlier = 1; isLeftOut && earlier < seq; earlier++)
+      for (const id of idsAt(world, stream, earlier)) leftOut.add(id);
+  };
+  leaveOutIf(cursorOf(world, stream)?.replay?.isFinal === false);
+  const outcome = await (await streamCommands(operator)).skip(stream, seq);
+  // A refusal can say that the command may have taken effect.
+  if (outcome.kind === 'done') leaveOutIf(outcome.warning !== undefined);
+  return outcome;
+}
+
 /** Performs an order as the CLI does, and notes in `command` what the order reports. */
 function performing(world: World, order: Order, command: Command): Give {
   const { targets, confirmed } = command;
@@ -96,7 +115,7 @@ function performing(world: World, order: Order, command: Command): Give {
         return report(await (await streamCommands(operator)).replay(order.stream, order.fromSeq));
       case 'skip':
         aimAt(idsAt(world, order.stream, order.seq));
-        return report(await (await streamCommands(operator)).skip(order.stream, order.seq));
+        return report(await skip(world, operator, order, command));
       case 'resume': {
         const { last = 0, blocked } = cursorOf(world, order.stream) ?? {};
         if (blocked) aimAt(idsAt(world, order.stream, last + 1));
@@ -186,6 +205,7 @@ export async function give(
     beganAtMs: sinceMs(),
     endedAtMs: Number.POSITIVE_INFINITY,
     targets: new Set(),
+    leftOut: new Set(),
     confirmed: new Set(),
     isConfirmed: false,
   };

@@ -68,6 +68,8 @@ export interface Command {
   end?: CommandEnd;
   /** The messages that the command was meant to affect, or did affect before it was killed. */
   readonly targets: Set<string>;
+  /** The messages that a replay leaves out because of this command. */
+  readonly leftOut: Set<string>;
   /** The messages for which the command has reported success. */
   readonly confirmed: Set<string>;
   /** Whether the command as a whole has reported success. */
