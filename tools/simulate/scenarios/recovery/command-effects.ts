@@ -6,6 +6,7 @@ import {
   about,
   type Command,
   commandsOf,
+  type LetterChange,
   mayBeRemoved,
   type Outcome,
   replacementsOf,
@@ -106,13 +107,22 @@ const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: nu
       ),
   );
 
+/** A duplicate can store another dead letter of the message while a retry is still waiting. */
+function retryEndMs(changes: readonly LetterChange[], released: number): number {
+  const retry = changes[released];
+  if (retry?.state !== 'retrying') return 0;
+  const isEnd = ({ letterId, state }: LetterChange) =>
+    letterId === retry.letterId && state !== 'retrying';
+  return changes.slice(released).find(isEnd)?.atMs ?? never;
+}
+
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
   if (finishesEarlierRedrive(outcome, command, id)) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = changes.findIndex(({ state }) => state !== 'dead');
   const death = changes.slice(released + 1).find(({ state }) => state === 'dead');
-  const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs);
+  const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs, retryEndMs(changes, released));
   if (attemptsSince(outcome, id, command.beganAtMs).some(({ beganAtMs }) => beganAtMs <= untilMs))
     return false;
   const isDuplicate =
