@@ -62,7 +62,8 @@ export function createRunSearch(
       // In the first round, the consumer recognizes the duplicate itself.
       isHandled: deduplicates && currentRound > 0 && isHandledMeanwhile(runs),
       isConflict: deduplicates && isDone && !isRecordedAsHandled(runs),
-      isPassed: !!cursor && (epoch === cursor.epoch ? seq <= cursor.last : epoch < cursor.epoch),
+      // A cursor that has expired waits for no sequence number.
+      isPassed: !cursor || (epoch === cursor.epoch ? seq <= cursor.last : epoch < cursor.epoch),
     };
   };
 }

@@ -55,7 +55,7 @@ interface FoundRuns {
   readonly isHandled: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
-  /** Whether the cursor of the message's stream has passed its sequence number. */
+  /** Whether the message's stream no longer waits for its sequence number. */
   readonly isPassed?: boolean;
 }
 

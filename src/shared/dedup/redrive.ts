@@ -100,8 +100,8 @@ export function decideResend(
 /**
  * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. If
  * another message has an unfinished run, the decision must not make that message a duplicate,
- * because it has not been handled. An `abandoned` dead letter
- * is the exception, because the operator decides on exactly that run.
+ * because it has not been handled. An `abandoned` dead letter is the exception, because the
+ * operator decides on exactly that run.
  */
 export function decideRerun(
   current: Stored<DedupRecord> | undefined,

@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 import { replayIncidents } from '../support/replay-incident.ts';
 
@@ -70,6 +71,14 @@ test('the duplicate runs after its stream has moved to a later epoch', async () 
   await publishIn(epoch + 5, 'y');
   await redrive('--reason', 'deliveries');
   expect(handled).toEqual(['y', 'x']);
+});
+
+test('the duplicate runs after the records of its stream have expired', async () => {
+  const { ptk, handled, forward, redrive } = await withPolicy();
+  await forward('b');
+  for (const name of ['cursors', 'streams', 'outbox'] as const) await storedIn(ptk, name).clear();
+  await redrive('--reason', 'deliveries');
+  expect(handled).toEqual(['b']);
 });
 
 test('the duplicate does not overtake an earlier dead letter of its stream', async () => {
