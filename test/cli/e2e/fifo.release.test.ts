@@ -252,6 +252,22 @@ describe('without a consumer', () => {
     ]);
   });
 
+  test('skip warns if a replay is still rewinding the stream, beside its own warning', async () => {
+    await failing('six', 10)(numbered('rewound', 1), context()).catch(() => {});
+    const key = cursorKeyOf('six', 'rewound');
+    const { record, version } = (await opened.store.cursors.get(key)) ?? expect.unreachable();
+    const replay = { atMs: 1, last: 0, isFinal: false };
+    const rewind = { epoch: 100, round: 0, last: 2, skipped: [] };
+    const rewound = { ...record, rev: record.rev + 1, replay, rewind };
+    await opened.store.cursors.put(key, rewound, version, 'forever');
+    expect(await unnamed('skip', 'rewound', '--number', '1', '--consumer', 'six')).toEqual([
+      0,
+      expect.stringMatching(
+        /^warning: .*later messages run without it.*\. Also, a replay was still rewinding stream rewound.*repeat the replay/,
+      ),
+    ]);
+  });
+
   test('resume warns when it runs nothing, because the next message is with Pub/Sub', async () => {
     await failing('five', 10)(numbered('backing-off', 1), context()).catch(() => {});
     expect(await unnamed('resume', 'backing-off')).toEqual([

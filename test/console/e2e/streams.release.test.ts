@@ -112,6 +112,23 @@ test('the first message of a stream can be skipped before the consumer has a cur
   expect(handled).toEqual(['2', '3']);
 });
 
+test('a skip warns if a replay is still rewinding the stream', async () => {
+  const { ptk, publish, failing, says, click } = await started({ maxAttempts: 1 });
+  failing.add('2');
+  await publish(1, 2);
+  await says('Sequence number 2 failed');
+  const cursors = storedIn(ptk, 'cursors');
+  const [cursor] = await cursors.records();
+  await cursors.update({
+    replay: { atMs: 1, last: 1, isFinal: false },
+    rewind: { epoch: cursor?.epoch, round: 0, last: 2, skipped: [] },
+  });
+  await says('Sequence number 2 failed');
+  expect(await click('Skip message 2')).toMatch(
+    /^Sequence number 2 was skipped\. Warning: a replay .* before sequence number 2; repeat the replay/,
+  );
+});
+
 test('clicking Replay twice starts only one replay', async () => {
   const { ptk, publish, says, formOf, press } = await started();
   await publish(1, 2, 3);
