@@ -58,15 +58,18 @@ const ttlPolicies = fieldOverrides
   .filter(({ ttl }) => ttl)
   .map(({ collectionGroup, fieldPath }) => ({ collectionGroup, field: fieldPath }));
 
-async function rowsInEveryTable(schema: string): Promise<number> {
+/** The number of rows by table or collection, so that a failure names what has grown. */
+type Rows = Record<string, number>;
+
+async function rowsInEveryTable(schema: string): Promise<Rows> {
   const tables = await testPool().query(
     "select tablename from pg_tables where schemaname = $1 and tablename <> 'schema_changes'",
     [schema],
   );
   const counts = tables.rows.map(
-    ({ tablename }) => `(select count(*) from ${schema}.${tablename})`,
+    ({ tablename }) => `(select count(*)::int from ${schema}.${tablename}) as ${tablename}`,
   );
-  return Number((await testPool().query(`select ${counts.join(' + ')} as total`)).rows[0].total);
+  return (await testPool().query(`select ${counts.join(', ')}`)).rows[0];
 }
 
 async function runShop(
@@ -93,16 +96,18 @@ async function runShop(
     open.push(ptk);
     return ptk;
   };
-  const countRows = async (kind: Kind) =>
+  const countDocuments = (path: string) =>
+    [path.split('/').at(-1), Object.keys(emulator.firestore.collection(path)).length] as const;
+  const countRows = async (kind: Kind): Promise<Rows> =>
     kind === 'firestore'
-      ? emulator.firestore.documentCount()
+      ? Object.fromEntries(emulator.firestore.collections().map(countDocuments))
       : rowsInEveryTable(schemaOf(projectId));
 
   /** The events of each order, as published and as each consumer has handled them. */
   const published: Record<string, string[]> = {};
   const handled: Record<string, typeof published> = {};
   const returned: (typeof returns)[number][] = [];
-  const rows = { publisher: [] as number[], subscriber: [] as number[] };
+  const rows = { publisher: [] as Rows[], subscriber: [] as Rows[] };
 
   for (let week = 0; week < weeks; week++) {
     const shop = await start(kinds.publisher, publisherDays);
@@ -155,6 +160,10 @@ async function runShop(
     await service.settled();
     expect(handled, `week ${week}`).toEqual({ billing: published, shipping: published });
 
+    // A delivery that meets a busy stream stores a timer, which stays until it is due a minute later.
+    await emulator.time.advance(4 * gapTimeoutMs);
+    await service.settled();
+
     rows.publisher.push(await countRows(kinds.publisher));
     rows.subscriber.push(await countRows(kinds.subscriber));
     await closeAll();
@@ -164,8 +173,12 @@ async function runShop(
 }
 
 /** How the number of rows has changed from each week to the next. */
-const growthOf = (rows: readonly number[]) =>
-  rows.slice(settledWeek).map((count, index) => count - Number(rows[settledWeek + index - 1]));
+function growthOf(weeks: readonly Rows[]): number[] {
+  const totals = weeks.map((rows) => Object.values(rows).reduce((sum, count) => sum + count, 0));
+  return totals
+    .slice(settledWeek)
+    .map((total, index) => total - Number(totals[settledWeek + index - 1]));
+}
 
 const directions = [
   { publisher: 'postgres', subscriber: 'firestore' },
@@ -178,8 +191,10 @@ describe.each(directions)(
   (kinds) => {
     test('with a retention, stored rows stay flat, and expired streams continue in order', async () => {
       const { rows, returned } = await runShop(kinds, weeksWithRetention, retention);
-      const flat = Array(weeksWithRetention - settledWeek).fill(0);
-      expect([growthOf(rows.publisher), growthOf(rows.subscriber)]).toEqual([flat, flat]);
+      for (const weeks of [rows.publisher, rows.subscriber])
+        expect(weeks.slice(settledWeek)).toEqual(
+          Array(weeksWithRetention - settledWeek).fill(weeks[settledWeek - 1]),
+        );
       for (const expected of returns)
         expect(returned.filter(({ afterWeeks }) => afterWeeks === expected.afterWeeks)).toEqual(
           Array(weeksWithRetention - expected.afterWeeks).fill(expected),
