@@ -213,7 +213,7 @@ export function acceptNew(parts: AcceptParts): Decide {
     if (verdict.kind === 'left') return verdict;
     accepted.set(identity, { fingerprint, pull });
     if (verdict.kind !== 'run') return verdict;
-    const sent = verdict.isPassed ? asStored(info, parts.stored?.recordOf(info)) : info;
+    const sent = await asStored(parts, info, verdict.isPassed);
     const outcome = parts.dryRun ? verdict : await republish(parts, sent, topic, topicOf);
     if (outcome.kind !== 'run') return outcome;
     if (objection) return { ...left(objection.why), isPublished: true };
@@ -227,10 +227,19 @@ export function acceptNew(parts: AcceptParts): Decide {
  * The redrive of that duplicate closes the stored dead letter, so it needs a new sequence number
  * too, unless a replay or a new epoch makes the stream wait for the old number.
  */
-const asStored = (info: DeadLetterInfo, record: DeadLetterRecord | undefined): DeadLetterInfo =>
-  info.reason === 'deliveries' && record?.state === 'dead' && consumesSequence(record.reason)
-    ? { ...info, isSequenceConsumed: true }
-    : info;
+async function asStored(
+  { stored }: AcceptParts,
+  info: DeadLetterInfo,
+  isPassed: boolean | undefined,
+): Promise<DeadLetterInfo> {
+  const record = stored?.recordOf(info);
+  if (info.reason !== 'deliveries' || record?.state !== 'dead') return info;
+  if (!info.sequenceRef || !consumesSequence(record.reason)) return info;
+  if (isPassed) return { ...info, isSequenceConsumed: true };
+  // A cancelled replay drops the duplicate, so only the run of the message closes the dead letter.
+  await stored?.end(info, false);
+  return info;
+}
 
 type TopicOf = (info: DeadLetterInfo) => Promise<string | Left>;
 
@@ -383,8 +392,7 @@ async function writeDecision(
   for (;;) {
     const current = await settledGet(parts, documentId);
     const runId = system.randomId();
-    const letter = { reason, fingerprint: evidence?.fingerprint };
-    const decision = decideRerun(current, letter, { runId, as });
+    const decision = decideRerun(current, { reason, ...evidence }, { runId, as });
     switch (decision.kind) {
       case 'publish':
         return { kind: 'run' };

@@ -97,21 +97,30 @@ export function decideResend(
   return { kind: 'write', write: { ...revised(record, runId), attempts: 0, leaseMs }, runs: true };
 }
 
+/** A dead letter's reason, and the fingerprints in its evidence. */
+interface RerunLetter {
+  readonly reason: string;
+  /** The fingerprint of its message. */
+  readonly fingerprint?: string | undefined;
+  /** The fingerprint that the dedup record had when the message became a dead letter. */
+  readonly stored?: string | undefined;
+}
+
 /**
  * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. If
  * another message has an unfinished run, the decision must not make that message a duplicate,
- * because it has not been handled. An `abandoned` dead letter is the exception, because the
- * operator decides on exactly that run.
+ * because it has not been handled. The exception is the `abandoned` dead letter of that run,
+ * because the operator decides on exactly that run.
  */
 export function decideRerun(
   current: Stored<DedupRecord> | undefined,
-  { reason, fingerprint }: { readonly reason: string; readonly fingerprint: string | undefined },
+  { reason, fingerprint, stored }: RerunLetter,
   { runId, as }: { readonly runId: string; readonly as: Redrive },
 ): RedriveDecision {
   if (!fingerprint) return decideResend(current, runId);
   const isOtherRun =
     current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
-  if (isOtherRun && reason !== 'abandoned') {
+  if (isOtherRun && !(reason === 'abandoned' && stored === current.record.fingerprint)) {
     if (as === 'keep-old') return hindranceOf(current) ?? { kind: 'settled' };
     if (reason === 'attempts') return decideResend(current, runId);
     if (!reopeningOf(current.record)?.wasDone)

@@ -47,7 +47,16 @@ test('the duplicate keeps its sequence number if a replay waits for that number'
   await publish('d');
   expect(handled).toEqual([]);
   await redrive('--reason', 'deliveries');
-  expect(handled).toEqual(['b', 'c', 'd']);
+  expect([handled, await ptk.deadLetters.count()]).toEqual([['b', 'c', 'd'], 0]);
+});
+
+test('the dead letter stays open while its duplicate waits for a replay, which may be cancelled', async () => {
+  const { ptk, handled, wait, open, forward, redrive } = await withPolicy();
+  await ptk.streams.replay('mirror', 's', 1, { force: true });
+  await wait(15_000);
+  await forward('b');
+  await redrive('--reason', 'deliveries');
+  expect([handled, await open()]).toEqual([[], 1]);
 });
 
 test('the duplicate runs after its stream has moved to a later epoch', async () => {

@@ -209,7 +209,7 @@ test.each([
   'a dead letter for %s and another message that is %s: it replaces %s',
   (reason, state, supersedes) => {
     const current = storedRecord({ state, fingerprint: 'other', attempts: 3 }, 3_600_000);
-    const letter = { reason, fingerprint: 'new' };
+    const letter = { reason, fingerprint: 'new', stored: 'other' };
     expect(decideRerun(current, letter, { runId: 'operator', as: 'accept-new' })).toMatchObject({
       runs: true,
       write: { attempts: 0, supersedes },
@@ -221,6 +221,8 @@ test.each([
   ['conflict', 'accept-new', 'conflict'],
   ['conflict', 'keep-old', 'run'],
   ['attempts', 'keep-old', 'run'],
+  ['abandoned', 'accept-new', 'conflict'],
+  ['abandoned', 'keep-old', 'run'],
 ] as const)(
   'after resolving %s as %s, another message that has crashed gets: %s',
   (reason, as, kind) => {
@@ -228,7 +230,8 @@ test.each([
       { state: 'running', fingerprint: 'other', attempts: 1 },
       3_600_000,
     );
-    const decision = decideRerun(crashed, { reason, fingerprint: 'new' }, { runId: 'r', as });
+    const letter = { reason, fingerprint: 'new', stored: 'new' };
+    const decision = decideRerun(crashed, letter, { runId: 'r', as });
     const current = 'write' in decision ? storedRecord(decision.write, 1_000) : crashed;
     expect(decideClaim(current, { ...claim, fingerprint: 'other' }).kind).toBe(kind);
   },

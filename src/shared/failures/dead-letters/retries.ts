@@ -296,7 +296,7 @@ async function freeKey(
   const keyParts = { ...parts, store: parts.records };
   const id = dedupIdOf(record);
   const { reason, detail } = record;
-  const letter = { reason, fingerprint: evidenceOf(reason, detail)?.fingerprint };
+  const letter = { reason, ...evidenceOf(reason, detail) };
   for (let current = await settledGet(keyParts, id); ; ) {
     if (current && isPostponedSuspect(current.record)) return undefined;
     const runId = parts.system.randomId();
