@@ -2,7 +2,7 @@ import type { Message } from '../../shared/core/message.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { decideResend } from '../../shared/dedup/redrive.ts';
-import { isGivenUp } from '../../shared/dedup/retrying.ts';
+import { isGivenUp, markedGivenUp } from '../../shared/dedup/retrying.ts';
 import { isSameNumber } from '../../shared/dedup/verdicts.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import type { Removed } from '../../shared/failures/removed/decide.ts';
@@ -36,14 +36,19 @@ export function removedByDiscard(
 /**
  * The dedup record of a discarded message, with which a new publish under its key gets all attempts.
  * It stays given up, so the next claim first checks whether it is for the discarded message.
+ * @param messageId the id of the discarded message
  * @returns `undefined` if the record stays as it is
  */
 export function withAttemptsReset(
   current: Stored<DedupRecord>,
+  messageId: string | undefined,
   runId: string,
 ): DedupRecord | undefined {
-  const decision = decideResend(current, runId);
-  return decision.kind === 'write' && isGivenUp(current.record)
+  // The worker may have failed to record the last failure, or to mark the record.
+  const isOwn = current.record.messageId === messageId;
+  const record = (isOwn && markedGivenUp(current)) || current.record;
+  const decision = decideResend({ ...current, record }, runId);
+  return decision.kind === 'write' && isGivenUp(record)
     ? { ...decision.write, givenUp: true }
     : undefined;
 }

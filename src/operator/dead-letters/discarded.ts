@@ -36,7 +36,8 @@ export async function loadOriginal(
 async function resetAttempts(parts: DeadLetterParts, id: string, letter: DeadLetterRecord) {
   if (!reasonsOfHandlers.includes(letter.reason)) return;
   const current = await readRun(parts, letter);
-  const write = current && withAttemptsReset(current, parts.system.randomId());
+  const write =
+    current && withAttemptsReset(current, letter.message?.messageId, parts.system.randomId());
   if (!current || !write) return;
   const { consumer, key } = letter;
   const open = await openLettersOf(parts, consumer, key);
