@@ -2,7 +2,7 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
 import { lateMs } from '../../engine/machine.ts';
 import { runsVersion030 } from '../../toolkit/library.ts';
-import { type Bill, bookOf, type Effect, type Outcome } from './outcome.ts';
+import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
 
 /**
@@ -272,7 +272,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A later run of a key has a higher `fence`',
-    check({ runs, released, failovers, plan: { setup } }) {
+    check(outcome) {
+      const { runs, released, failovers } = outcome;
+      const { setup } = outcome.plan;
+      // The messages of a transaction share the fence of its claim, which a forced command can take.
+      const isOfTakenClaim = (run: Run, index: number) =>
+        wasForced({ ...run, atMs: run.beganAtMs }, outcome) &&
+        runs
+          .slice(0, index)
+          .some(({ machine, fence }) => machine === run.machine && fence === run.fence);
       // After Redis has lost a record, the fencing token restarts from the worker's clock, which
       // may be a minute behind. In 0.1.0, it restarts from 1.
       const isRestartedFence = (fence: number) =>
@@ -283,7 +291,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       // crashed transaction of 0.1.0.
       const isOfReleased = (fence: number) =>
         (setup.isCompact || setup.transaction) && released.length > 0 && fence < startMs;
-      const fenced = byMessage(runs.filter(({ fence }) => fence !== undefined));
+      const fenced = byMessage(
+        runs.filter((run, index) => run.fence !== undefined && !isOfTakenClaim(run, index)),
+      );
       const pairs = fenced.flatMap((same) =>
         same.slice(1).map((run, index) => {
           const { fence: before = 0, machine, attempt } = same[index] ?? {};

@@ -225,7 +225,11 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     await time.runUntil(time.nowMs() + minute);
     noteStandstills();
     restartHung();
-    quiet = Object.values(left()).every((count) => count === 0) ? quiet + 1 : 0;
+    // A process that was frozen may only just have finished its start.
+    const wasFrozen = seen.machines.some(({ thaws }) =>
+      thaws.some((atMs) => atMs > time.nowMs() - minute),
+    );
+    quiet = !wasFrozen && Object.values(left()).every((count) => count === 0) ? quiet + 1 : 0;
   }
   // The stored copy of a finished message is deleted when its back-off ends.
   const untilMs = time.nowMs() + longestBackOffMs;

@@ -108,12 +108,12 @@ const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: nu
   );
 
 /** A duplicate can store another dead letter of the message while a retry is still waiting. */
-function retryEndMs(changes: readonly LetterChange[], released: number): number {
+function endOfRetry(changes: readonly LetterChange[], released: number): LetterChange | undefined {
   const retry = changes[released];
-  if (retry?.state !== 'retrying') return 0;
+  if (retry?.state !== 'retrying') return undefined;
   const isEnd = ({ letterId, state }: LetterChange) =>
     letterId === retry.letterId && state !== 'retrying';
-  return changes.slice(released).find(isEnd)?.atMs ?? never;
+  return changes.slice(released).find(isEnd);
 }
 
 /** The message gets an attempt before it becomes a dead letter again. */
@@ -121,8 +121,9 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
   if (finishesEarlierRedrive(outcome, command, id)) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = changes.findIndex(({ state }) => state !== 'dead');
-  const death = changes.slice(released + 1).find(({ state }) => state === 'dead');
-  const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs, retryEndMs(changes, released));
+  const end = endOfRetry(changes, released);
+  const death = [end, ...changes.slice(released + 1)].find((one) => one?.state === 'dead');
+  const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs, end?.atMs ?? 0);
   if (attemptsSince(outcome, id, command.beganAtMs).some(({ beganAtMs }) => beganAtMs <= untilMs))
     return false;
   const isDuplicate =
@@ -184,7 +185,15 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
       !outcome.machines.some((machine) => wasCutOff({ machine, beganAtMs: death.atMs })) &&
       `${id} became a dead letter again at ${death.atMs} ms`
     );
-  const run = about(outcome.runs, id).find((one) => one.beganAtMs > fromMs && !wasCutOff(one));
+  // A copy that arrives before the command is in effect stores the dead letter again. "A later
+  // command can overrule it" (docs/internals/verification.md) by retrying that dead letter.
+  const { atMs: untilMs = never } =
+    about(outcome.letters, id).find(
+      ({ state, atMs }) => ['retrying', 'held'].includes(state) && atMs > command.endedAtMs,
+    ) ?? {};
+  const run = about(outcome.runs, id).find(
+    (one) => one.beganAtMs > fromMs && one.beganAtMs < untilMs && !wasCutOff(one),
+  );
   return run !== undefined && `${id} ran at ${run.beganAtMs} ms`;
 };
 
