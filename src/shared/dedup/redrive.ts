@@ -40,13 +40,19 @@ export function decideRedrive(
   const { record } = current;
   const { fingerprint } = content;
   const isSame = isSameContent(record, content);
-  const next = revised(record, runId);
   if (as === 'keep-old') {
     if (record.state !== 'running') return { kind: 'settled' };
-    return { kind: 'write', write: { ...next, state: 'done' }, runs: false };
+    return { kind: 'write', write: { ...revised(record, runId), state: 'done' }, runs: false };
   }
   if (isSame && record.state === 'done') return { kind: 'settled' };
-  if (record.state === 'failed') {
+  const replay = isSame ? undefined : reopeningOf(record);
+  // A cancelled replay restores `done` if `wasDone` is set, and the new message has not run.
+  const next = {
+    ...revised(record, runId),
+    ...(replay && { replay: { ...replay, wasDone: false } }),
+  };
+  const hasFinishedRun = replay?.wasDone && !record.givenUp;
+  if (record.state === 'failed' && !hasFinishedRun) {
     // Protection: a redrive resets the attempts of a message.
     if (isSame && record.attempts === 0) return { kind: 'publish' };
     // There is no finished run to replace. A failed or previously accepted message may still

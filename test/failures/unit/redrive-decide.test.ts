@@ -237,6 +237,21 @@ test.each([
   },
 );
 
+test.each(['done', 'running', 'failed'] as const)(
+  'a conflict that is accepted while a replayed key is %s does not count as handled',
+  (state) => {
+    const replay = { atMs: 1, untilMs: 2, wasDone: true, seenMs: 0 };
+    const reopened = storedRecord(
+      { state, fingerprint: 'other', firstSeenAtMs: 0, replay, leaseMs: 0 },
+      30_000,
+    );
+    const letter = { reason: 'conflict', fingerprint: 'new' };
+    expect(decideRerun(reopened, letter, { runId: 'r', as: 'accept-new' })).toMatchObject({
+      write: { fingerprint: 'new', supersedes: 'other', replay: { ...replay, wasDone: false } },
+    });
+  },
+);
+
 const acceptAfterCrash = (changes: object) => {
   const crashed = storedRecord({ state: 'running', fingerprint: 'other', ...changes }, 1_000);
   const letter = { reason: 'conflict', fingerprint: 'new' };
