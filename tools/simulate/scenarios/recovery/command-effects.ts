@@ -107,6 +107,16 @@ const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: nu
       ),
   );
 
+/** While a command is slow, another command may hold the dead letter and then leave it as it was. */
+function releaseBy({ endedAtMs }: Command, changes: readonly LetterChange[]): number {
+  const isGivenBack = ({ state, letterId }: LetterChange, index: number) => {
+    const [next, later] = changes.slice(index + 1).filter((one) => one.letterId === letterId);
+    const isReleasedAgain = later && later.state !== 'dead' && later.atMs <= endedAtMs;
+    return state === 'held' && next?.state === 'dead' && isReleasedAgain;
+  };
+  return changes.findIndex((one, index) => one.state !== 'dead' && !isGivenBack(one, index));
+}
+
 /** A duplicate can store another dead letter of the message while a retry is still waiting. */
 function endOfRetry(changes: readonly LetterChange[], released: number): LetterChange | undefined {
   const retry = changes[released];
@@ -120,7 +130,7 @@ function endOfRetry(changes: readonly LetterChange[], released: number): LetterC
 const runsAgain: MessageCheck = (outcome, command, id) => {
   if (finishesEarlierRedrive(outcome, command, id)) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
-  const released = changes.findIndex(({ state }) => state !== 'dead');
+  const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
   const death = [end, ...changes.slice(released + 1)].find((one) => one?.state === 'dead');
   const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs, end?.atMs ?? 0);

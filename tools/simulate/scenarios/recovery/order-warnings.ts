@@ -36,7 +36,12 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
       if (!item || advice?.letter?.outOfOrder) return false;
       const commit = about(outcome.effects, item.id).find((one) => one.beganAtMs > beganAtMs);
       if (!commit) return false;
+      // The dead letter keeps the sequence number that an earlier redrive has given its message.
+      const copies = about(outcome.published, item.id).filter(({ atMs }) => atMs < beganAtMs);
+      const isRenumbered =
+        advice?.letter?.reason === 'deliveries' && new Set(copies.map(({ seq }) => seq)).size > 1;
       const hasOtherCause =
+        isRenumbered ||
         about(lettersAt(outcome, beganAtMs), item.id).some(({ state }) => state === 'retrying') ||
         outcome.replays.some(
           (replay) => covers(outcome, replay, item) && replay.atMs < commit.beganAtMs,
