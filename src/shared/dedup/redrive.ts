@@ -147,7 +147,7 @@ function displacing(record: DedupRecord, fingerprint: string, runId: string): Re
     result: null,
     fingerprint,
     // Any value gives the conflict its own idempotency key, and this one matches no message.
-    supersedes: record.supersedes ?? anyContent,
+    supersedes: (!isReplaced(record, { fingerprint }) && record.supersedes) || anyContent,
     formerSupersedes: formerSupersedesWith(record, record.fingerprint),
   };
   return { kind: 'write', write, runs: true };

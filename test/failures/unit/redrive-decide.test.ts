@@ -264,6 +264,7 @@ test.each([
   ['awaits its redelivery', {}],
   ['was given up', { givenUp: true, leaseMs: 0 }],
   ['was accepted itself', { supersedes: 'first' }],
+  ['had replaced the conflict', { supersedes: 'new' }],
 ] as const)(
   'an accepted conflict runs under its own key beside a crashed message that %s',
   (_, changes) => {
