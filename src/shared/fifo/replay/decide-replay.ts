@@ -80,7 +80,15 @@ export function mayRewind(cursor: Cursor, candidate: Candidate): boolean {
   // A later message is the duplicate of a new message, and was not redelivered by the seek.
   if (sequence <= cursor.last) return isIncluded && stampMs(source.stamp) <= replay.untilMs;
   // A later message runs only after its predecessor, which has rewound the stream.
-  return (isIncluded || earlier !== undefined) && stampMs(source.previous ?? 0) <= replay.untilMs;
+  const isFirst = stampMs(source.previous ?? 0) <= replay.untilMs || followsSkip(cursor, candidate);
+  return (isIncluded || earlier !== undefined) && isFirst;
+}
+
+/** A skipped predecessor has not rewound the stream, although the last handled message is included. */
+function followsSkip(cursor: Cursor, { sequence, replay }: Candidate): boolean {
+  const handledMs = stampMs(sourceOf(cursor)?.stamp ?? 0);
+  const isIncluded = handledMs >= replay.fromMs && handledMs <= replay.untilMs;
+  return isIncluded && cursor.skipped.includes(sequence - 1);
 }
 
 /**

@@ -74,6 +74,14 @@ describe('the rewind', () => {
     },
   );
 
+  test('comes before a new message whose predecessor was skipped', async () => {
+    const { deliver, runs } = await handledFour({ last: 5, skipped: [5] });
+    const five = sourced(5, '', stampOf(31), stampOf(4));
+    const six = sourced(6, '', stampOf(32), stampOf(31));
+    await deliver(six, 2, 3, 4, five);
+    expect([runs.slice(0, 3), runs.at(-1)]).toEqual([[2, 3, 4], 6]);
+  });
+
   test('waits while a run holds the stream', async () => {
     const { deliver, runs, system } = await handledFour({ runId: 'other', leaseMs });
     expect([(await deliver(2))?.kind, runs]).toEqual(['nack', []]);
