@@ -8,6 +8,7 @@ import {
   acceptedConflicts,
   type Commit,
   covers,
+  lettersAt,
   type Outcome,
   type Replay,
 } from './outcome.ts';
@@ -52,6 +53,11 @@ const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
 export const isByEarlierVersion = ({ machine }: Commit): boolean =>
   machine.library !== currentLibrary;
 
+/** Up to 0.6.0, a worker "also runs a retry that a replay is about to repeat" (same table). */
+const isRetryByEarlierVersion = (outcome: Outcome, commit: Commit): boolean =>
+  isByEarlierVersion(commit) &&
+  about(lettersAt(outcome, commit.beganAtMs), commit.id).some(({ state }) => state === 'retrying');
+
 /**
  * A second commit of a message needs a replay between the starts of the two runs, and each replay
  * allows only one further commit.
@@ -65,7 +71,10 @@ export const commitsOncePerReplay = (outcome: Outcome): Checked =>
       // A worker that cannot read the database keeps its last copy of the directives (protocol.md 11.1).
       const index = permits.findIndex(
         ({ fromMs, untilMs }) =>
-          fromMs <= after.beganAtMs && (before.claimedAtMs <= untilMs || wasCutOff(before)),
+          fromMs <= after.beganAtMs &&
+          (before.claimedAtMs <= untilMs ||
+            wasCutOff(before) ||
+            isRetryByEarlierVersion(outcome, before)),
       );
       if (index < 0)
         return `${item.id} committed in runs from ${before.beganAtMs} and ${after.beganAtMs} ms, with no replay of its own between them`;

@@ -1,5 +1,6 @@
 import { type Checked, each, together } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
+import { startMs } from '../basic/plan.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import { isByEarlierVersion, knownAtMs } from './commits.ts';
 import {
@@ -44,8 +45,8 @@ function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
 }
 
 /**
- * The dead letter of a handled message can stay listed if it was imported, or if a worker was killed
- * or could not reach the database (docs/reference/failures.md).
+ * The dead letter of a handled message can stay listed if it was imported, or if a worker was killed,
+ * was frozen or could not reach the database (docs/reference/failures.md).
  */
 function mayStayListed(
   outcome: Outcome,
@@ -56,7 +57,8 @@ function mayStayListed(
     (one) => one.letterId === letterId && one.atMs <= look.atMs,
   );
   const isAround = (atMs: number, machine: Machine) =>
-    wasTroubled(machine, atMs - callsMs, atMs + callsMs);
+    wasTroubled(machine, atMs - callsMs, atMs + callsMs) ||
+    machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
       isByEarlierVersion(commit) ||
