@@ -51,7 +51,7 @@ export function backlogWaitMs({ items, setup }: Plan): number {
 }
 
 /**
- * A backlog that is spread over many streams brings a worker only one or two messages of each. These
+ * A backlog that is spread over many streams brings a worker at most three messages of each. These
  * need not wait for their streams, so they are first attempts like messages without a stream.
  * @returns the times at which they occupy every slot of a worker
  */
@@ -60,13 +60,13 @@ export function behindSpreadBacklog(outcome: Outcome): Span[] {
   const streams = Map.groupBy(plan.items.filter(isInBacklog), ({ stream }) => stream);
   if (streams.size < 2) return [];
   const arrivalOf = (item?: Item) => (item && deliveries.get(item.id)?.[0]?.beganAtMs) ?? neverMs;
-  const nextButOneAtMs = new Map(
+  const fourthAtMs = new Map(
     [...streams.values()].flatMap((items) =>
-      items.map(({ id }, index) => [id, arrivalOf(items[index + 2])] as const),
+      items.map(({ id }, index) => [id, arrivalOf(items[index + 3])] as const),
     ),
   );
   const spread = calls.filter(({ ids, beganAtMs }) =>
-    ids.every((id) => (nextButOneAtMs.get(id) ?? 0) > beganAtMs),
+    ids.every((id) => (fourthAtMs.get(id) ?? 0) > beganAtMs),
   );
   return occupiedBy(outcome, spread, slotsOf(plan.setup));
 }
