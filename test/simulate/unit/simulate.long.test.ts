@@ -131,6 +131,11 @@ test.each([
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
 });
 
+test('beside 0.3.0, every guarantee holds if a worker whose clock is ahead makes no claim', async () => {
+  const { checks } = await scenarioOf(3_140_967_347).run(3_140_967_347, false, '0.3.0');
+  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
+}, 60_000);
+
 test('0.1.0 and current processes share a run without violating a guarantee', async () => {
   const ranOld = new Set<boolean>();
   for (const plan of seeds(1, 80)

@@ -1,6 +1,6 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
-import { lateMs } from '../../engine/machine.ts';
+import { lateMs, type Machine } from '../../engine/machine.ts';
 import { runsVersion030 } from '../../toolkit/library.ts';
 import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
@@ -275,6 +275,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check(outcome) {
       const { runs, released, failovers } = outcome;
       const { setup } = outcome.plan;
+      const skewOf = ({ name }: Machine) =>
+        outcome.plan.skewsMs['ABC'.indexOf(name.charAt(0))] ?? 0;
       // The messages of a transaction share the fence of its claim, which a forced command can take.
       const isOfTakenClaim = (run: Run, index: number) =>
         wasForced({ ...run, atMs: run.beganAtMs }, outcome) &&
@@ -318,7 +320,14 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             run.fence === before - 1 &&
             machine !== undefined &&
             released.includes(machine);
-          return { ...run, before, isExcused: isRepeated || isUnclaimed || isOvertaken };
+          // Without a claim, the fence of 0.3.0 comes from its own clock, which may be ahead.
+          const isOfFastClock =
+            setup.transaction &&
+            machine !== undefined &&
+            runsVersion030(machine) &&
+            before - (run.fence ?? 0) <= skewOf(machine) * 1_000;
+          const isExcused = isRepeated || isUnclaimed || isOvertaken || isOfFastClock;
+          return { ...run, before, isExcused };
         }),
       );
       return each(
