@@ -131,10 +131,17 @@ test.each([
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
 });
 
-test('beside 0.3.0, every guarantee holds if a worker whose clock is ahead makes no claim', async () => {
-  const { checks } = await scenarioOf(3_140_967_347).run(3_140_967_347, false, '0.3.0');
-  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-}, 60_000);
+test.each([
+  ['its clock is ahead', 3_140_967_347],
+  ['it is frozen before its handler begins', 3_140_968_336],
+])(
+  'every guarantee holds if 0.3.0 makes no claim, and %s',
+  { timeout: 60_000 },
+  async (_, seed) => {
+    const { checks } = await scenarioOf(seed).run(seed, false, '0.3.0');
+    expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
+  },
+);
 
 test('0.1.0 and current processes share a run without violating a guarantee', async () => {
   const ranOld = new Set<boolean>();

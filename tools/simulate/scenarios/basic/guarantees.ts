@@ -326,7 +326,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             machine !== undefined &&
             runsVersion030(machine) &&
             before - (run.fence ?? 0) <= skewOf(machine) * 1_000;
-          const isExcused = isRepeated || isUnclaimed || isOvertaken || isOfFastClock;
+          // It may also have read that clock before a freeze.
+          const isFromBeforeFreeze =
+            setup.transaction &&
+            runsVersion030(run.machine) &&
+            run.machine.thaws.some(
+              (atMs) => atMs * 1_000 > (run.fence ?? 0) && atMs <= startMs + run.beganAtMs,
+            );
+          const isExcused =
+            isRepeated || isUnclaimed || isOvertaken || isOfFastClock || isFromBeforeFreeze;
           return { ...run, before, isExcused };
         }),
       );
