@@ -2,6 +2,7 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
 import { lateMs, type Machine } from '../../engine/machine.ts';
 import { runsVersion030 } from '../../toolkit/library.ts';
+import { dedupAttemptsOf, subscriptions } from '../../toolkit/settings.ts';
 import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
 
@@ -293,6 +294,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       // crashed transaction of 0.1.0.
       const isOfReleased = (fence: number) =>
         (setup.isCompact || setup.transaction) && released.length > 0 && fence < startMs;
+      const isPlainLimited =
+        dedupAttemptsOf(setup, setup.splitsPlain ? subscriptions.plain : subscriptions.billing) > 0;
       const fenced = byMessage(
         runs.filter((run, index) => run.fence !== undefined && !isOfTakenClaim(run, index)),
       );
@@ -323,6 +326,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           // Without a claim, the fence of 0.3.0 comes from its own clock, which may be ahead.
           const isOfFastClock =
             setup.transaction &&
+            run.stream === undefined &&
+            !isPlainLimited &&
             machine !== undefined &&
             runsVersion030(machine) &&
             before - (run.fence ?? 0) <= skewOf(machine) * 1_000;
