@@ -5,8 +5,11 @@ import type { Item } from './plan.ts';
 const itemOf = ({ plan }: Outcome, id: string | undefined) =>
   plan.items.find((item) => item.id === id);
 
-/** Whether a newer message of its stream or ordering key has committed by an instant. */
-function isOvertaken(outcome: Outcome, item: Item, byMs: number): boolean {
+/**
+ * Whether a newer message of its stream or ordering key has committed by an instant.
+ * @param renumberedSeq the sequence number that a redrive has given the message
+ */
+function isOvertaken(outcome: Outcome, item: Item, byMs: number, renumberedSeq = 0): boolean {
   const { published, effects } = outcome;
   const queueOf = (one: Item | undefined) => one?.stream ?? one?.orderingKey;
   const positionOf = (id: string) => {
@@ -19,7 +22,7 @@ function isOvertaken(outcome: Outcome, item: Item, byMs: number): boolean {
       ({ id, atMs }) =>
         atMs <= byMs &&
         queueOf(itemOf(outcome, id)) === queueOf(item) &&
-        positionOf(id) > positionOf(item.id),
+        positionOf(id) > Math.max(positionOf(item.id), renumberedSeq),
     )
   );
 }
@@ -38,10 +41,9 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
       if (!commit) return false;
       // The dead letter keeps the sequence number that an earlier redrive has given its message.
       const copies = about(outcome.published, item.id).filter(({ atMs }) => atMs < beganAtMs);
-      const isRenumbered =
-        advice?.letter?.reason === 'deliveries' && new Set(copies.map(({ seq }) => seq)).size > 1;
+      const keptSeq =
+        advice?.letter?.reason === 'deliveries' ? Math.max(...copies.map(({ seq }) => seq)) : 0;
       const hasOtherCause =
-        isRenumbered ||
         about(lettersAt(outcome, beganAtMs), item.id).some(({ state }) => state === 'retrying') ||
         outcome.replays.some(
           (replay) => covers(outcome, replay, item) && replay.atMs < commit.beganAtMs,
@@ -55,7 +57,7 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
         );
       return (
         !hasOtherCause &&
-        isOvertaken(outcome, item, commit.beganAtMs) &&
+        isOvertaken(outcome, item, commit.beganAtMs, keptSeq) &&
         `${name} ran ${item.id} after a newer message, without a warning`
       );
     },
