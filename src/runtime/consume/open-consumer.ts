@@ -290,6 +290,7 @@ function streamSettingsOf<Transaction>(assembly: Assembly<Transaction>, { maySto
       streamRules?.early !== 'nack' &&
       isInStream(message) &&
       !handover.isInKeyOrder(message),
+    hasWakeUps: transport.runsStoredRetries === true && plan.stores !== 'nothing',
     wakeOthers: async (stream) =>
       (await waits.wake(stream, waitFor(0))) && ((await transport.wakeOthers?.()) ?? true),
   };
