@@ -55,8 +55,16 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
         ({ call }) =>
           call.beganAtMs < beganAtMs && (plan.setup.storesRetries || call.machine === machine),
       );
+  // A stream whose worker was killed runs again like a first attempt, even after earlier failures.
+  const inStreams = new Set(plan.items.flatMap(({ id, stream }) => (stream ? [id] : [])));
+  const followsKill = (id: string, { beganAtMs }: Call) => {
+    const before = outcome.runsById.get(id)?.findLast(({ call }) => call.beganAtMs < beganAtMs);
+    return inStreams.has(id) && before !== undefined && before.call.endedAtMs === undefined;
+  };
+  const isFirstAttempt = (id: string, call: Call) =>
+    ofBatches.has(call) || !isKnownToFail(id, call) || followsKill(id, call);
   return calls.filter((call) =>
-    call.ids.some((id) => !backlog.has(id) && (ofBatches.has(call) || !isKnownToFail(id, call))),
+    call.ids.some((id) => !backlog.has(id) && isFirstAttempt(id, call)),
   );
 }
 
@@ -86,6 +94,16 @@ function behindUnknownRetries(outcome: Outcome): Span[] {
   );
   return occupiedBy(outcome, retries, retrySlotsOf(slotsOf(outcome.plan.setup)));
 }
+
+/** The times at which Pub/Sub still withholds a message after the lease of its killed worker. */
+const untilRedeliveries = (outcome: Outcome, item: Item): Span[] =>
+  killsOf(outcome).flatMap((kill) => {
+    const next = outcome.deliveries.get(item.id)?.find(({ beganAtMs }) => beganAtMs > kill.atMs);
+    const fromMs = kill.atMs + leaseMs;
+    return next && next.beganAtMs > fromMs && hadDelivery(outcome, item, kill)
+      ? [{ fromMs, untilMs: next.beganAtMs }]
+      : [];
+  });
 
 /** How long a healthy message may wait while first attempts leave a slot free. */
 function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span): number {
@@ -147,8 +165,11 @@ export function checkHealthyWaits(outcome: Outcome): Checked {
     outcome.calls.filter(({ ids }) => ids.every((id) => failing.has(id))),
     1,
   );
-  const excusedOf = (item: Item, { untilMs }: Span) =>
-    slotsOf(setup) === 1 && wasStored(outcome, item, untilMs) ? [...busy, ...retrying] : busy;
+  const excusedOf = (item: Item, { untilMs }: Span) => [
+    ...busy,
+    ...untilRedeliveries(outcome, item),
+    ...(slotsOf(setup) === 1 && wasStored(outcome, item, untilMs) ? retrying : []),
+  ];
   const waits = items
     .filter(({ behaviour }) => behaviour === 'healthy' || behaviour === 'waits')
     .flatMap((item) => waitsOf(outcome, item).map((wait) => ({ item, wait })))
