@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
+import type { RetryRecord } from '../../../../src/shared/failures/retries/store.ts';
 import type { DirectivesRecord } from '../../../../src/shared/fifo/directives/decide.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage } from '../../engine/environment.ts';
@@ -8,6 +9,7 @@ import { strikesOn } from '../../engine/process-faults.ts';
 import { createQueue } from '../../fakes/cloud-tasks.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
+import { day } from '../retries/plan.ts';
 import { soleSubscription } from '../serverless/callers.ts';
 import { blockedIn, operate } from './operator.ts';
 import {
@@ -108,6 +110,13 @@ const leftIn = (world: World) => ({
     .filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
 });
 
+/** Versions before 0.6.0 can leave the queue of an ordering key for a day (docs/reference/formats.md). */
+function hasStoppedQueue(world: World): boolean {
+  if (world.plan.release !== '0.4.0' && world.plan.release !== '0.5.0') return false;
+  const queues = Map.groupBy(world.all<RetryRecord>('ptk-retries'), ({ queue }) => queue);
+  return [...queues.values()].some((records) => records.every(({ isQueued }) => isQueued));
+}
+
 /** Version 0.4.0 breaks the guarantees of these incidents, so its workers only leave their data. */
 const upgradeAtMs: Partial<Record<Plan['setup']['aim'], number>> = {
   replay: 149_000,
@@ -131,12 +140,15 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     plan.setup.downUntilMs,
     ...[...plan.items, ...plan.setup.acts].map(({ atMs }) => atMs),
   );
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < plannedMs + longestMinutes * minute; ) {
+  const endMs = plannedMs + longestMinutes * minute;
+  let extraMs = 0;
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < endMs + extraMs; ) {
     await time.runUntil(time.nowMs() + minute);
     if (blockedIn(world) > 0) seen.blockedAtMs.push(sinceMs());
     tickIfNeeded(world);
     const isDone = !isOperating && Object.values(leftIn(world)).every((count) => count === 0);
     quiet = isDone && sinceMs() > plannedMs ? quiet + 1 : 0;
+    if (sinceMs() >= endMs && hasStoppedQueue(world)) extraMs = day;
   }
   return {
     ...seen,
