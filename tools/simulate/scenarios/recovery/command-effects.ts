@@ -126,6 +126,23 @@ function endOfRetry(changes: readonly LetterChange[], released: number): LetterC
   return changes.slice(released).find(isEnd);
 }
 
+/**
+ * "A worker that is still storing the dead letter can also list it again until the message has run"
+ * (docs/internals/verification.md). The message must then run without a further command.
+ */
+function runsDespiteLateWrite(outcome: Outcome, command: Command, id: string): boolean {
+  const { beganAtMs } = command;
+  const [attempt] = attemptsSince(outcome, id, beganAtMs);
+  const fromMs = beganAtMs - outcome.plan.setup.leaseMs;
+  return (
+    attempt !== undefined &&
+    outcome.machines.some((machine) => wasTroubled(machine, fromMs, beganAtMs)) &&
+    !commandsOf(outcome, 'retry', 'redrive', 'replay').some(
+      (other) => other.beganAtMs > beganAtMs && other.beganAtMs < attempt.beganAtMs,
+    )
+  );
+}
+
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
   if (finishesEarlierRedrive(outcome, command, id)) return false;
@@ -142,6 +159,8 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
   if (death?.reason === 'conflict' && isOvertaken(outcome, command, id, untilMs)) return false;
+  const isSameLetter = death && death.letterId === changes[released]?.letterId;
+  if (isSameLetter && runsDespiteLateWrite(outcome, command, id)) return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (death?.reason === 'skipped') return false;
   // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).

@@ -3,6 +3,7 @@ import { decodeName, encodeName } from '../../../../src/shared/core/message.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import type { Cursor } from '../../../../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
+import { originOfEpoch } from '../../../../src/shared/outbox/decide-source.ts';
 import { effectsCollection } from '../../checks/exactly-once.ts';
 import type { Stage } from '../../engine/environment.ts';
 import { createDocuments, documentsClient } from '../../fakes/firestore.ts';
@@ -141,7 +142,9 @@ function watchSubscriber(world: World): void {
 function shareEpochs({ databases, sinceMs }: World, service: ServiceName): void {
   const { client, documents } = databases[service];
   watch<Counter>(databases.sales, 'ptk-streams', {
-    created(id, { source: _, ...counter }) {
+    created(id, { source, ...counter }) {
+      // Two counters that derive their origin from one epoch cannot be told apart (protocol 3.14).
+      if (source?.origin === originOfEpoch(counter.epoch)) return;
       // An unused `STREAM@TOPIC` would keep the counter of `STREAM` from expiring.
       if (sinceMs() < day && !id.includes('%40') && !documents.get('ptk-streams', id))
         void client.doc(`ptk-streams/${id}`).set({ ...counter, next: 1 });
