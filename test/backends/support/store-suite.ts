@@ -11,19 +11,14 @@ import {
 } from '../../../src/testing/contracts/contract.ts';
 import { delayLedgerContract } from '../../../src/testing/contracts/delay-ledger.ts';
 import { fifoStoreContract } from '../../../src/testing/contracts/fifo-store.ts';
-import { fifoTransactionsContract } from '../../../src/testing/contracts/fifo-transactions.ts';
-import { inboxStoreContract } from '../../../src/testing/contracts/inbox-store.ts';
 import { latenessStoreContract } from '../../../src/testing/contracts/lateness-store.ts';
 import { payloadStoreContract } from '../../../src/testing/contracts/payload-store.ts';
-import {
-  dedupRecordOf,
-  recordStoreContract,
-  recordTests,
-} from '../../../src/testing/contracts/record-store.ts';
+import { recordStoreContract, recordTests } from '../../../src/testing/contracts/record-store.ts';
 import { streamStoreContract } from '../../../src/testing/contracts/stream-store.ts';
 import { batchTransactionsContract } from '../../support/databases/contracts/batch-transactions.ts';
 import { deadLetterStoreContract } from '../../support/databases/contracts/dead-letter-store.ts';
 import { delayTransactionsContract } from '../../support/databases/contracts/delay-transactions.ts';
+import { fifoTransactionsContract } from '../../support/databases/contracts/fifo-transactions.ts';
 
 /**
  * An empty store, and a function that writes application data in one of the store's transactions.
@@ -65,7 +60,6 @@ export function storeContract<Transaction>(
   ) => recordTests(own, openLeases, undefined, leaseOf);
 
   port('records', recordStoreContract, (store) => store.records);
-  port('inbox', inboxStoreContract<Transaction>, ({ inbox }, under) => ({ ...under, inbox }));
   port('cursors', fifoStoreContract, (store) => store.cursors);
   port('cursorTransactions', fifoTransactionsContract<Transaction>, (store, under) => ({
     ...under,
@@ -170,12 +164,6 @@ export function storeMembersContract<Transaction>(
       assert.deepEqual(await look(transaction), ['call', true]);
     });
     assert.deepEqual(await transact(look), ['call', false]);
-  });
-
-  test('the inbox writes the dedup records that `records` reads', async () => {
-    const { store } = await open();
-    await store.inbox.transact('key', async () => dedupRecordOf('a', 1), 60_000);
-    assert.equal((await store.records.get('key'))?.record.runId, 'a');
   });
 
   test('watchRelayLease reports a missing record, and then an alert', async () => {

@@ -108,8 +108,8 @@ export function sqlFifoTransactions(
       marker: async (id) => stored(await transaction.get<DedupRecord>(`marker/${id}`)),
       mark: (id, record) => transaction.set(`marker/${id}`, record),
       isStale,
-      keep: release,
-      discard: rollBack,
+      keep: async () => release(),
+      discard: async () => rollBack(),
     };
   };
   return {

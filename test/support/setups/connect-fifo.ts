@@ -4,8 +4,6 @@
  */
 
 import { keyLayers } from '../../../src/low-level/dedup.ts';
-import { createInboxLayer, recordsOf } from '../../../src/low-level/inbox.ts';
-import type { InboxFifoParts } from '../../../src/low-level/inbox-fifo.ts';
 import { asPublicLayer } from '../../../src/low-level/public-layer.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { decideRetryPlan } from '../../../src/runtime/consume/decide-retry-plan.ts';
@@ -13,7 +11,6 @@ import { safeSubscription } from '../../../src/shared/backends/google/safe-resou
 import { factsOf } from '../../../src/shared/backends/transports/subscription.ts';
 import type { Handler } from '../../../src/shared/core/delivery.ts';
 import { readOptions } from '../../../src/shared/core/options.ts';
-import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import type { KeyLayer } from '../../../src/shared/dedup/key-layer.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { withoutDedup } from '../../../src/shared/dedup/without-dedup.ts';
@@ -22,6 +19,12 @@ import { createFifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/options.ts';
 import { runWithoutTransaction } from '../../../src/shared/fifo/run/run.ts';
 import { transactionalFifoWith } from '../../../src/shared/fifo/run/transactional.ts';
+import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
+import {
+  type TransactionalHandler,
+  type TransactionalParts,
+  transactionalKeys,
+} from './transactional-dedup.ts';
 
 /**
  * The arguments of `connectFifo`. `retry` has the same meaning as the `retry` option of
@@ -61,14 +64,17 @@ export function connectFifo(parts: ConnectFifoParts) {
   };
 }
 
-/** Like the low-level `createInboxFifo`, but with the retry rules of `connect`. */
-export function connectInboxFifo<Transaction>(
-  parts: Omit<InboxFifoParts<Transaction>, 'backOffMs'>,
-) {
-  const withKeys = transactionalFifoWith({ ...parts, records: recordsOf(parts.inbox) });
-  return (handle: Handler<InboxContext<Transaction>>) => {
-    const keyParts = { ...parts, store: parts.inbox, options: parts.dedup ?? {} };
-    const keys = createInboxLayer(keyParts, handle);
+export type TransactionalFifoParts<Transaction> = ConnectFifoParts &
+  Omit<TransactionalParts<Transaction>, 'options'> & {
+    readonly transactions: FifoTransactions<Transaction>;
+    readonly dedup?: TransactionalParts<Transaction>['options'];
+  };
+
+/** The layers of `subscribe` with `transaction: true`, for messages with and without a stream. */
+export function transactionalFifo<Transaction>(parts: TransactionalFifoParts<Transaction>) {
+  const withKeys = transactionalFifoWith({ ...parts, dedup: parts.dedup ?? {} });
+  return (handle: TransactionalHandler<Transaction>) => {
+    const keys = transactionalKeys({ ...parts, options: parts.dedup ?? {} }, handle);
     return asPublicLayer(withKeys(keys, planOf(parts, keys)));
   };
 }

@@ -101,7 +101,7 @@ export function batchTransactionsContract<Transaction>(
     assert.deepEqual(await applied(), [false]);
   });
 
-  test('with allowsRenewals, a transaction that writes a record without reading it commits only at the expected version', async () => {
+  test('a transaction that writes a record without reading it commits only at the expected version', async () => {
     const { store, write, isWritten } = await open();
     const documentId = `contract-${system.randomId()}`;
     const claimed = written(
@@ -110,7 +110,7 @@ export function batchTransactionsContract<Transaction>(
     const renewed = written(
       await store.records.put(documentId, dedupRecordOf('a', 2), claimed, 60_000),
     );
-    for (const expected of store.batchTransactions.allowsRenewals ? [claimed, renewed] : []) {
+    for (const expected of [claimed, renewed]) {
       const work = async (_: unknown, transaction: Transaction) => {
         await write(transaction, documentId);
         return {
