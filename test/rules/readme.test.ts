@@ -47,17 +47,6 @@ describe('docs/reference/options.md', () => {
   const sectionOf = (call: string) => sections.find((text) => text.startsWith(`${call}\n`)) ?? '';
 
   /**
-   * Checks options of `connect`, and throws on warnings too, because an unknown name inside the
-   * `release` option causes only a warning.
-   */
-  function checkConnectStrictly(options: object): void {
-    const warnings: string[] = [];
-    const warn = (_: object, text: string) => void warnings.push(text);
-    checkedConnect({ log: { debug() {}, info() {}, warn, error() {} }, ...options });
-    if (warnings.length > 0) throw new Error(warnings[0]);
-  }
-
-  /**
    * The options that a call lists when it rejects an unknown name. The page is generated from the
    * types, so this is an independent source.
    */
@@ -73,7 +62,7 @@ describe('docs/reference/options.md', () => {
   }
 
   test.each<[call: string, sample: string, validate: (options: object) => unknown]>([
-    ['connect', 'release.url', checkConnectStrictly],
+    ['connect', 'release.url', checkedConnect],
     ['subscribe', 'fifo.onPoison', (options) => checkedSubscribe('any', options)],
     ['receive', 'token.audience', (options) => checkedSubscribe('any', options, 'receive')],
     ['publish', 'delayMs', draftOf],
@@ -90,6 +79,17 @@ describe('docs/reference/options.md', () => {
     expect(accepted.filter((name) => !listed.includes(name))).toEqual([]);
   });
 
+  test('lists no option that subscribe refuses', () => {
+    const validate = (options: object) => checkedSubscribe('any', options);
+    const listed = nonEmpty(namesIn(sectionOf('subscribe')));
+    const refused = listed.filter((path) => {
+      const [name = '', nested] = path.split('.');
+      const unknown = { unheardOf: 1 };
+      return !acceptedBy(validate, nested ? { [name]: unknown } : unknown).includes(nested ?? name);
+    });
+    expect(refused).toEqual([]);
+  });
+
   test('describes every option, and gives the range of every numeric option', () => {
     const rowsOf = (text: string) =>
       nonEmpty(text.split('\n').filter((line) => line.startsWith('| `')));
@@ -101,6 +101,11 @@ describe('docs/reference/options.md', () => {
   });
 });
 
+test('the reference omits Store and the members of Database', () => {
+  const text = textOf('docs/reference/api.md') + textOf('docs/reference/low-level-api.md');
+  expect(text.match(/\bStore<|openStore/g)).toBeNull();
+});
+
 describe('docs/reference/cli.md', () => {
   const sections = textOf('docs/reference/cli.md').split(/^## /m);
   const sectionOf = (title: string) => sections.find((text) => text.startsWith(`${title}\n`)) ?? '';
@@ -109,12 +114,9 @@ describe('docs/reference/cli.md', () => {
   const flagsIn = (text: string) =>
     namesIn(text).flatMap((name) => /^--([\w-]+)/.exec(name)?.[1] ?? []);
 
-  const all = Object.entries<CommandDefinition>(commands).map(([key, command]) => {
+  const all = Object.entries<CommandDefinition>(commands).map(([name, command]) => {
     const forms = [...(command.needsVerb ? [] : [command]), ...Object.values(command.verbs ?? {})];
-    const flags = forms.flatMap(({ flags, hidden = [] }) =>
-      Object.entries(flags).filter(([name]) => !hidden.includes(name)),
-    );
-    const name = command.shownAs ?? key;
+    const flags = forms.flatMap(({ flags }) => Object.entries(flags));
     return { name, flags, forms: [command, ...forms], text: sectionOf(name) };
   });
 

@@ -5,7 +5,7 @@ type Tag = { readonly name: string; readonly text: string };
 
 function parse(doc: string): { readonly about: string; readonly tags: readonly Tag[] } {
   const [about = '', ...parts] = doc.split(
-    /(?:^|\s)@(?=(?:throws|returns|param|typeParam|example|default|deprecated|internal)\b)/,
+    /(?:^|\s)@(?=(?:throws|returns|param|typeParam|example|default|internal)\b)/,
   );
   const tags = parts.map((part) => ({
     name: part.replace(/\s.*/s, ''),
@@ -28,7 +28,6 @@ const markdownOf = (text: string): string =>
 function sentenceOf({ name, text }: Tag): string {
   const line = markdownOf(text.replace(/\s*\n\s*/g, ' ')).replace(/\.?$/, '.');
   if (name === 'param' || name === 'typeParam') return line.replace(/^(\S+)/, '`$1`:');
-  if (name === 'deprecated') return `Deprecated. ${line}`;
   if (name === 'returns') return `Returns ${line}`;
   return name === 'throws'
     ? `Throws ${line.replace(/(?<!`)\b([A-Z]+_[A-Z_]+|REFUSED)\b(?!`)/g, '`$1`')}`
@@ -63,12 +62,6 @@ export function firstSentenceOf(doc: string): string {
   const [sentence = ''] = /^(?:`[^`]*`|[^`])*?(?:\.(?= |$)|$)/.exec(line) ?? [];
   return markdownOf(sentence.replace(/: `[^`]*\([^`]*`\.?$/, '.'));
 }
-
-/** The text of a docstring's deprecation tag, on one line. */
-export const deprecationIn = (doc: string): string | undefined =>
-  parse(doc)
-    .tags.find(({ name }) => name === 'deprecated')
-    ?.text.replace(/\s+/g, ' ');
 
 /** The text of a docstring's default tag. */
 export const defaultIn = (doc: string): string | undefined =>

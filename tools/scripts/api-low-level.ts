@@ -11,9 +11,7 @@ import { optionTables } from './settings-read.ts';
  * Stored records and plumbing, which are exported only because other exported types refer to them.
  */
 const internalTypes =
-  'Counter Cursor CursorWrite DedupRecord DelayRecord Entry LatenessHour RelayLease Step Steps SweepPlaces'.split(
-    ' ',
-  );
+  'Counter Cursor DedupRecord DelayRecord Entry LatenessHour RelayLease SweepPlaces'.split(' ');
 
 /** The label of the list that names an export, or `undefined` if the export has a row. */
 function listOf(declaration: Declaration): string | undefined {
@@ -38,8 +36,7 @@ function indexRow(declaration: Declaration): readonly string[] {
 }
 
 /** The index of an entry point: its functions and values, and then its types. */
-function entrySection({ name, exported: everything }: (typeof entries)[number]): string {
-  const exported = everything.filter(({ deprecation }) => deprecation === undefined);
+function entrySection({ name, exported }: (typeof entries)[number]): string {
   const described = exported.filter((each) => listOf(each) === undefined);
   const labels = [...new Set(exported.flatMap((each) => listOf(each) ?? []))];
   return paragraphs(
@@ -63,15 +60,6 @@ const featureSections = (): readonly string[] =>
 
 const namesOf = (declarations: readonly Declaration[]): string =>
   declarations.map(({ name }) => code(name)).join(', ');
-
-function deprecationsTable(): string {
-  const all = entries.flatMap(({ exported }) => exported);
-  const notes = [...new Set(all.flatMap(({ deprecation }) => deprecation ?? []))];
-  return table(
-    ['Exports', 'Replacement'],
-    notes.map((note) => [namesOf(all.filter(({ deprecation }) => deprecation === note)), note]),
-  );
-}
 
 const marker =
   '<!-- The rest of this page is generated from the source by `npm run readme`. Do not edit it. -->';
@@ -99,9 +87,6 @@ export function renderLowLevelApi(): string {
       `### Options for ${name.replace(/Options$/, '')} components`,
       numericOptionsTable(options),
     ]),
-    '## Deprecated exports',
-    'These exports still work, and log no warning.',
-    deprecationsTable(),
   );
   return `${page}\n`;
 }

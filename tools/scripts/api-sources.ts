@@ -1,6 +1,5 @@
 import { posix } from 'node:path';
 import { nameOf, nodesOf, type SyntaxNode, textOf } from '../../test/rules/source.ts';
-import { deprecationIn } from './api-docstrings.ts';
 
 /** A declaration in a source file. */
 export type Declaration = {
@@ -12,8 +11,6 @@ export type Declaration = {
   readonly overloads: readonly SyntaxNode[];
   /** The docstring, or that of each overload, last first. */
   readonly docs: readonly string[];
-  /** The recommended replacement, if the declaration is deprecated. */
-  readonly deprecation: string | undefined;
 };
 
 type Place = { readonly file: string; readonly name: string };
@@ -21,7 +18,7 @@ type Source = {
   readonly declared: ReadonlyMap<string, Declaration>;
   /** The origin of each name that is imported, re-exported or renamed. */
   readonly places: ReadonlyMap<string, Place>;
-  readonly exported: ReadonlyMap<string, Pick<Declaration, 'deprecation'>>;
+  readonly exported: ReadonlySet<string>;
   /** The files of `export *`. */
   readonly stars: readonly string[];
 };
@@ -48,14 +45,13 @@ function sourceOf(file: string): Source {
   const [declared, places, exported] = [
     new Map<string, Declaration>(),
     new Map<string, Place>(),
-    new Map(),
+    new Set<string>(),
   ];
   const stars: string[] = [];
   let before = 0;
   for (const statement of listOf(nodesOf(text)[0]?.body)) {
     const above = text.slice(before, startOf(statement));
     before = endOf(statement);
-    let beforeSpecifier = startOf(statement);
     const from = (statement.source as SyntaxNode | null | undefined)?.value;
     const target =
       typeof from === 'string' && from.startsWith('.')
@@ -72,20 +68,13 @@ function sourceOf(file: string): Source {
       // A name that is imported and then exported unchanged keeps the origin of its import.
       if (target !== undefined || name !== there)
         places.set(name, { file: target ?? file, name: there });
-      if (!isImport)
-        exported.set(name, {
-          deprecation: deprecationIn(
-            docstringEnding(text.slice(beforeSpecifier, startOf(specifier))),
-          ),
-        });
-      beforeSpecifier = endOf(specifier);
+      if (!isImport) exported.add(name);
     }
     const node = (statement.declaration as SyntaxNode | null | undefined) ?? statement;
     const doc = docstringEnding(above);
     for (const each of node.type === 'VariableDeclaration' ? listOf(node.declarations) : [node]) {
       const name = nameOf(each.id);
       if (name === '') continue;
-      const deprecation = deprecationIn(doc);
       const earlier = declared.get(name);
       const overloads = [
         ...(earlier?.overloads ?? []),
@@ -97,9 +86,8 @@ function sourceOf(file: string): Source {
         node: each,
         overloads,
         docs: [doc, ...(earlier?.docs ?? [])],
-        deprecation,
       });
-      if (statement.type === 'ExportNamedDeclaration') exported.set(name, { deprecation });
+      if (statement.type === 'ExportNamedDeclaration') exported.add(name);
     }
   }
   const source = { declared, places, exported, stars };
@@ -126,9 +114,6 @@ export function declarationOf(file: string, name: string): Declaration | undefin
 /** Everything that a file exports, in its order. */
 export function exportsOf(file: string): readonly Declaration[] {
   const { exported, stars } = sourceOf(file);
-  const own = [...exported].flatMap(([name, { deprecation }]) => {
-    const found = declarationOf(file, name);
-    return found ? [{ ...found, deprecation: deprecation ?? found.deprecation }] : [];
-  });
+  const own = [...exported].flatMap((name) => declarationOf(file, name) ?? []);
   return [...own, ...stars.flatMap(exportsOf)];
 }

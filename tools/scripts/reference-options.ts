@@ -1,4 +1,4 @@
-import { checkedConnect, checkedSubscribe } from '../../src/connect/options.ts';
+import { checkedConnect, checkedSubscribe, replacedOptions } from '../../src/connect/options.ts';
 import { presets } from '../../src/runtime/config/config.ts';
 import { idleLimitOf } from '../../src/shared/backends/postgres/decide.ts';
 import { settingsOf } from '../../src/shared/backends/postgres/options.ts';
@@ -8,7 +8,7 @@ import type { OptionTable } from '../../src/shared/core/options.ts';
 import { dedupOptions } from '../../src/shared/dedup/options.ts';
 import { batchLimitsOf } from '../../src/shared/fifo/batch/options.ts';
 import { fifoOptions } from '../../src/shared/fifo/options.ts';
-import { defaultIn, deprecationIn, summaryOf } from './api-docstrings.ts';
+import { defaultIn, summaryOf } from './api-docstrings.ts';
 import { type Member, membersOfType, nestedMembersOf } from './api-members.ts';
 import { code, escaped, generatedPage, paragraphs, table } from './markdown.ts';
 
@@ -175,18 +175,21 @@ function optionRow(call: Call, { name, types, doc }: Member, prefix = ''): reado
   ];
 }
 
+/** Omits the numeric options that `subscribe` takes under another name. */
 const numericRows = (
   options: OptionTable,
   prefix = '',
   { defaults = {}, descriptions = {} }: Partial<Call> = {},
 ) =>
-  Object.entries(options).map(([name, option]) => [
-    code(prefix + name),
-    code('number'),
-    defaults[prefix + name] ?? code(option.default),
-    `${option.min} to ${option.max}`,
-    descriptions[prefix + name] ?? escaped(option.about),
-  ]);
+  Object.entries(options)
+    .filter(([name]) => !(prefix + name in replacedOptions))
+    .map(([name, option]) => [
+      code(prefix + name),
+      code('number'),
+      defaults[prefix + name] ?? code(option.default),
+      `${option.min} to ${option.max}`,
+      descriptions[prefix + name] ?? escaped(option.about),
+    ]);
 
 export const numericOptionsTable = (options: OptionTable): string =>
   table(head, numericRows(options));
@@ -196,18 +199,11 @@ function callSection(call: Call): string {
     const members = call.members.flatMap(({ name, file, node }) =>
       name === group ? nestedMembersOf(file, node) : [],
     );
-    const deprecated = members.filter(({ doc }) => deprecationIn(doc) !== undefined);
-    const descriptions = {
-      ...call.descriptions,
-      ...Object.fromEntries(
-        deprecated.map(({ name, doc }) => [`${group}.${name}`, summaryOf(doc)]),
-      ),
-    };
     const rows = [
       ...members
         .filter(({ name }) => !(name in numeric))
         .map((member) => optionRow(call, member, `${group}.`)),
-      ...numericRows(numeric, `${group}.`, { ...call, descriptions }),
+      ...numericRows(numeric, `${group}.`, call),
     ];
     return [`### ${group}`, table(head, rows)];
   });
@@ -219,6 +215,6 @@ function callSection(call: Call): string {
 export const renderOptions = (): string =>
   generatedPage(
     'Options',
-    'Names that end in `Ms` are in milliseconds. An option that is `undefined` takes its default. An unknown option or invalid value throws `INVALID_SETTINGS`, or `MALFORMED_MESSAGE` for a field of a message. In `subscribe`, `send`, `delays`, `streams` and the third argument of `publish`, an unknown top-level name only logs one warning, unless it looks misspelled or misplaced.',
+    'Names that end in `Ms` are in milliseconds. An option that is `undefined` takes its default. An unknown option or invalid value throws `INVALID_SETTINGS`, or `MALFORMED_MESSAGE` for a field of a message.',
     ...calls.map(callSection),
   );
