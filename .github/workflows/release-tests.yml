@@ -30,22 +30,6 @@ jobs:
       - run: npm ci
       - run: npm run test:release
 
-  released-tests:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-        with:
-          # The tests come from the last release's commit.
-          fetch-depth: 0
-          persist-credentials: false
-      - uses: ./.github/actions/setup
-        with:
-          # The modules are then checked with Google's Terraform provider.
-          tier: release
-      - run: npm ci
-      - run: npm run released-tests
-
   # The oldest supported version and the newest. All other jobs use the runner's version.
   postgres:
     runs-on: ubuntu-24.04

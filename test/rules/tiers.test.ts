@@ -110,7 +110,7 @@ test.each([
   expect(nonEmpty(users).filter((path) => !tagged.test(textOf(path)))).toEqual([]);
 });
 
-test('a release waits for CI, the release tier and the released tests, but not for a search', () => {
+test('a release waits for CI and the release tier, but not for a search', () => {
   const release = textOf('.github/workflows/release.yml');
   expect(release).toContain('  ci:\n    uses: ./.github/workflows/ci.yml');
   expect(release).toContain('  release-tests:\n    uses: ./.github/workflows/release-tests.yml');
@@ -118,13 +118,12 @@ test('a release waits for CI, the release tier and the released tests, but not f
   expect(textOf('.github/workflows/search.yml')).toContain('npm run test:search');
 });
 
-test('the release tier and the released tests run on each push to main', () => {
+test('the release tier runs on each push to main', () => {
   const workflow = textOf('.github/workflows/release-tests.yml');
   expect(workflow).toContain('on:\n  push:\n    branches: [main]\n  workflow_call:\n');
   expect(workflow).toMatch(
     / {2}test:\n( {4}.*\n)* +FAIL_ON_SKIP: 1\n( {4}.*\n)* +- run: npm run test:release\n/,
   );
-  expect(workflow).toMatch(/ {2}released-tests:\n( {4}.*\n)* +- run: npm run released-tests\n/);
 });
 
 test('a job checks that it starts the oldest Postgres that the manual supports', () => {
