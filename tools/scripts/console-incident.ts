@@ -38,7 +38,7 @@ export async function stageIncident() {
     (message) => {
       if (declined.includes(message.text())) throw new CardError('declined');
     },
-    { topic: 'orders', fifo: { maxAttempts: 3, holdMs: 0 } },
+    { topic: 'orders', fifo: { holdMs: 0 }, retry: { attempts: 3, minMs: 0 } },
   );
   await ptk.subscribe('shipping', () => {}, { topic: 'orders' });
   await ptk.subscribe('mailer', call, {
@@ -51,7 +51,7 @@ export async function stageIncident() {
       message.json();
       call();
     },
-    { topic: 'events', dedup: { maxAttempts: 1 } },
+    { topic: 'events', retry: { attempts: 1 } },
   );
   await ptk.subscribe('reminders', () => {}, { topic: 'reminders' });
 

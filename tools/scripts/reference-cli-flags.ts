@@ -31,8 +31,8 @@ const isShared = (name: string, flag: Flag): boolean =>
   sharedFlags.some(([sharedName, shared]) => sharedName === name && shared === flag);
 
 /** The flags that the help of a form shows, without those that the page lists once. */
-const ownFlagsOf = ({ flags, hidden = [] }: Form) =>
-  Object.entries(flags).filter(([name, flag]) => !hidden.includes(name) && !isShared(name, flag));
+const ownFlagsOf = ({ flags }: Form) =>
+  Object.entries(flags).filter(([name, flag]) => !isShared(name, flag));
 
 function cellsOf(name: string, flag: Flag) {
   const value = flag.value && (flag.bare === undefined ? ` ${flag.value}` : ` [${flag.value}]`);

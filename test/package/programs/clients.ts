@@ -96,25 +96,22 @@ export async function useClients(
     log,
   });
 
-  const inboxStore = firestore.firestoreInbox(db, clock, 'ptk-dedup');
   const streamStore = streams.firestoreStreamStore(db, clock);
   const outbox = ptk.createOutbox({ streams: streamStore, system });
   await db.runTransaction((transaction) =>
     outbox.add(transaction, { topic: 'orders', key: 'order-17', json: { id: 17 } }),
   );
-  const inbox = ptk.createInbox({ store: inboxStore, outbox, consumer: 'billing', system, log });
-  const inboxFifo = ptk.createInboxFifo({
+  const fifo = ptk.createFifo({
     store: streams.firestoreFifoStore(db, clock),
-    transactions: streams.firestoreFifoTransactions(db, clock),
-    inbox: inboxStore,
     consumer: 'shipping',
     deadLetters,
     system,
     log,
   });
-  const write = async (_: ptk.Message, { transaction }: ptk.InboxContext<Transaction>) => {
+  const write = async (_: ptk.Message, { transaction }: ptk.TransactionContext<Transaction>) => {
     const seen = await transaction.get(db.doc('a/c'));
     transaction.set(db.doc('a/b'), { seen: seen.exists });
   };
-  return { made, pull, later, handlers: [inbox(write), inboxFifo(write)] };
+  await connected.subscribe('shipping', write, { transaction: true });
+  return { made, pull, later, fifo };
 }
