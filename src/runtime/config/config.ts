@@ -81,11 +81,6 @@ const functionPreset = {
    */
   allowsAnyTarget: false,
   /**
-   * Whether a handler's `send` is `publish` in its transaction. Otherwise it is the low-level
-   * outbox: no sequence numbers, no delay ledger.
-   */
-  sendsByPublish: false,
-  /**
    * Whether any error with one of the toolkit's codes has that code's effect, or only a
    * `ToolkitError`. A sink module may be unable to import it.
    */
@@ -117,7 +112,6 @@ export const presets = {
     withoutDeadLetterTopic: 'keep',
     bursts: 'wait',
     allowsAnyTarget: true,
-    sendsByPublish: true,
     trustsErrorCodes: false,
     isDeployedRelease: false,
   },

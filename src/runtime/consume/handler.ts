@@ -6,7 +6,6 @@ import {
 } from '../../shared/core/message.ts';
 import { warnOfMisspelledAttributes } from '../../shared/core/misspelled-attributes.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
-import { outboxSender } from '../../shared/dedup/inbox.ts';
 import { runLimitOf } from '../../shared/dedup/run-limit.ts';
 import { warnOfUnreadInstructions } from '../../shared/delay/attributes.ts';
 import {
@@ -18,7 +17,6 @@ import {
 import type { Job } from '../../shared/execution/job.ts';
 import type { Sender } from '../../shared/execution/sends.ts';
 import { isDeadLetter, withoutSequence } from '../../shared/failures/redrive/restore.ts';
-import { createRuntimeOutbox } from '../../shared/outbox/outbox.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
@@ -36,7 +34,7 @@ export type Send<Transaction> = (
   prepare: () => Prepared,
 ) => Promise<Published>;
 
-/** The executor of a consumer, with the preset's `send` and error rules. */
+/** The executor of a consumer, with its `send` and the preset's error rules. */
 export async function executorOf<Transaction>(
   context: RuntimeContext<Transaction>,
   { name: consumer, mode, dedup, errorDetails }: ResolvedConsumer,
@@ -46,19 +44,14 @@ export async function executorOf<Transaction>(
   const { config, system, log, userMeter: meter } = context;
   const store = mode === 'inbox' ? await context.store() : undefined;
   const sentMessage = createSentMessages(context);
-  const byPublish = (transaction: Transaction): Sender => ({
-    send: (draft: SentMessage, source) =>
-      write(transaction, consumer, () => sentMessage(draft, consumer, source)),
-  });
-  const outboxParts = store && { streams: store.streams, system, log };
+  const senderOf =
+    (transaction: Transaction): Sender =>
+    (draft: SentMessage, source) =>
+      write(transaction, consumer, () => sentMessage(draft, consumer, source));
   const all: ExecutorOptions = {
     limit: runLimitOf({ consumer }, dedup),
     pool: store?.handlerSlots,
-    senderOf:
-      outboxParts &&
-      (config.preset.sendsByPublish
-        ? byPublish
-        : outboxSender({ consumer, outbox: createRuntimeOutbox(outboxParts) })),
+    senderOf: store && senderOf,
     trustsErrorCodes: config.preset.trustsErrorCodes,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,

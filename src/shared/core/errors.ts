@@ -150,16 +150,6 @@ export function failOwnCall(error: unknown): never {
   throw errorCodeOf(error) && !isHandlerFailure(error) ? asHandlerFailure(error) : error;
 }
 
-/**
- * Rethrows an error from storing the messages that a handler sent. A rejection counts as a handler
- * failure; an outage does not.
- */
-export function failOwnWrite(error: unknown): never {
-  const code = errorCodeOf(error);
-  if (code && errorCodes[code].fate === 'deadLetter') failOwnCall(error);
-  throw error;
-}
-
 export const invalid = (message: string): ToolkitError =>
   new ToolkitError('INVALID_SETTINGS', message);
 

@@ -289,11 +289,9 @@ export function createExecutor(
     if (isAbandoned && sends !== undefined) abandonedTransactions.add(Object(transaction));
     if (!isAbandoned && calls.abandoned.size > 0) calls.abandoned.clear();
     const own = result.status === 'fulfilled' ? perMessage : undefined;
-    const outcomes = jobs.map((job, index) =>
+    return jobs.map((job, index) =>
       classified(own?.[index] ?? result, job, !own && jobs.length > 1, result),
     );
-    if (sends && outcomes.every(({ kind }) => kind === 'done')) await sends.write();
-    return outcomes;
   }
 
   /**

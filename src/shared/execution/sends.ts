@@ -1,4 +1,3 @@
-import { failOwnWrite } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
 import type { Job } from './job.ts';
 
@@ -11,12 +10,8 @@ export type SendSource = {
   readonly replayedFromMs?: number | undefined;
 };
 
-/** Writes a handler's messages into its transaction. */
-export type Sender = {
-  send(draft: never, source: SendSource): Promise<unknown>;
-  /** Called after a successful handler. */
-  write?(): Promise<void>;
-};
+/** Writes a handler's message into its transaction. */
+export type Sender = (draft: never, source: SendSource) => Promise<unknown>;
 
 /** The `send` of one handler call. @param jobOf finds the job that a sent message answers */
 export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
@@ -26,7 +21,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
     const job = jobOf(source);
     const sentBefore = counts.get(job) ?? 0;
     counts.set(job, sentBefore + 1);
-    return sender.send(draft, {
+    return sender(draft, {
       message: job.message,
       idempotencyKey: job.context.idempotencyKey ?? '',
       sentBefore,
@@ -43,7 +38,6 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
     hasUnawaited: () => results.some(({ isAwaited }) => !isAwaited),
     /** If a `send` fails and the handler did not await it, the transaction must not commit. */
     unawaited: () => Promise.all(results.filter(({ isAwaited }) => !isAwaited)),
-    write: () => sender.write?.().catch(failOwnWrite),
   };
 }
 

@@ -13,11 +13,6 @@ export type TransactionCalls = {
    * @throws the error of a call that was still pending: its caller has not seen that error
    */
   finish(): Promise<void>;
-  /**
-   * Absent if the toolkit sees no savepoints in this transaction.
-   * @returns a function that tells whether a savepoint that is open now has been rolled back
-   */
-  watchRollback?(): () => boolean;
 };
 
 export interface CallQueue extends TransactionCalls {

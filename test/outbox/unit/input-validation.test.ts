@@ -2,10 +2,9 @@ import { describe, expect, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createPublisher } from '../../../src/low-level/publisher.ts';
 import { createSequencer } from '../../../src/low-level/sequencer.ts';
-import { outboxSender } from '../../../src/shared/dedup/inbox.ts';
 import type { SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
-import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
 import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -39,12 +38,6 @@ const ways: Record<
   'a sequencer with a list': (draft, port) => sequencer(port).publishWithin({}, [good, draft]),
   'an outbox': (draft, port) => outbox(port).add({}, draft),
   'an outbox with a list': (draft, port) => outbox(port).add({}, [good, draft]),
-  'the handler of an inbox': (draft, port) =>
-    outboxSender({ outbox: outbox(port), consumer: 'c' })({}).send(draft as never, {
-      message: testMessage(),
-      idempotencyKey: 'k',
-      sentBefore: 0,
-    }),
   'a delay': (draft, port) => delays(port).schedule(draft, { id: 'd', inMs: 1_000 }),
 };
 type Port = ReturnType<typeof watched>['port'];

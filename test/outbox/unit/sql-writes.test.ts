@@ -45,17 +45,6 @@ test('concurrent calls for one stream are numbered in the order of the calls', a
   expect(entries()).toEqual(['a:1', 'b:2', 'c:3']);
 });
 
-test('a handler’s sent message is numbered after an intervening add to its stream', async () => {
-  const { db, outbox, entries } = setUp();
-  await db.transaction(async (transaction) => {
-    const sending = outbox.within(transaction, 'sender');
-    await sending.send(draft('b', 's'));
-    await outbox.add(transaction, draft('a', 's'));
-    await sending.write();
-  });
-  expect(entries()).toEqual(['a:1', 'b:2']);
-});
-
 test('a failed write fails the call after the other writes have ended, and does not block the stream', async () => {
   const { db, outbox, entries } = setUp();
   await db.transaction(async (transaction) => {

@@ -37,9 +37,7 @@ export const firestoreKeyStores = (db: Firestore, clock: Clock) => ({
   batchTransactions: firestoreBatchTransactions(db, clock),
 });
 
-const withoutSend = () => ({
-  send: () => Promise.reject(new Error('this test has no outbox')),
-});
+const withoutSend = () => () => Promise.reject(new Error('this test has no outbox'));
 
 export function transactionalKeys<Transaction>(
   parts: TransactionalParts<Transaction>,

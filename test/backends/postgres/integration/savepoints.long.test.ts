@@ -15,15 +15,11 @@ import {
   postgres,
   type Queryable,
 } from '../../../../src/entry/postgres.ts';
-import { createOutbox } from '../../../../src/low-level/outbox.ts';
 import { dropSchemas, testPool } from '../../../support/databases/postgres-schemas.ts';
-import { emptyStore } from '../../../support/databases/postgres-stores.ts';
-import { patientSystem } from '../../../support/time/patient-system.ts';
 import { clientConnections, handledOrders } from '../../support/postgres-clients.ts';
 import { reusedSchemas } from '../../support/postgres-reused-schemas.ts';
 import {
   expectOnlyKept,
-  keptKeys,
   type Level,
   reserveAll,
   withSavepoints,
@@ -193,27 +189,4 @@ test('a wrapper that serves two transactions at once writes each message into it
     await expect(declined).rejects.toThrow('declined');
   });
   expect(await handled.keys()).toEqual(['kept']);
-});
-
-test('the buffered send of a sink module is rolled back with its savepoint', async () => {
-  const { store, schema } = await emptyStore();
-  const outbox = createOutbox({ streams: store.streams, system: patientSystem });
-  await store.transaction(async (client) => {
-    const { send, write } = outbox.within(client, 'sink');
-    await reserveAll(withSavepoints(client), ({ text, ...message }) =>
-      send({ topic: 'orders', ...message, data: text }),
-    );
-    // A failed RELEASE keeps its savepoint, and a successful RELEASE uncovers one of the same name.
-    await client.query('SAVEPOINT item');
-    await send({ topic: 'orders', key: 'rolled back', data: 'x' });
-    await client.query('SAVEPOINT item; RELEASE item');
-    for (const text of ['SELECT 1 / 0', 'RELEASE item'])
-      await expect(client.query(text)).rejects.toThrow();
-    await client.query('ROLLBACK TO item');
-    await write();
-  });
-  const { rows } = await testPool().query(
-    `SELECT record::json ->> 'key' AS key FROM ${schema}.outbox`,
-  );
-  expect(rows.map(({ key }) => key).sort()).toEqual(keptKeys);
 });

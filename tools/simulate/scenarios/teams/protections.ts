@@ -6,7 +6,6 @@ export const teamsProtections: readonly Protection[] = [
   {
     name: 'the calls of a transaction run one at a time',
     bug: rewrite('$_.then($call)', '$call()'),
-    also: { name: 'a call sees the sequence numbers that other calls assigned', bug: force(true) },
   },
   { name: 'a key keeps its sequence number', bug: remove },
   { name: 'close flushes what its process wrote', bug: force(false) },

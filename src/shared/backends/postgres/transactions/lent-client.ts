@@ -128,7 +128,7 @@ export function lendClient<Client extends Queryable>(client: Client, loan: Loan)
 
   const events: LoanEvents = {
     isEnded: loan.isEnded,
-    watchRollback: loan.order.calls.watchRollback,
+    watchRollback: loan.order.watchRollback,
     beforeCommit: (hook) => void loan.hooks.before.push(hook),
     afterEnd: (hook) => void loan.hooks.after.push(hook),
   };

@@ -1,4 +1,4 @@
-import { type CallQueue, createTransactionCalls } from '../../../outbox/transaction-calls.ts';
+import { createTransactionCalls } from '../../../outbox/transaction-calls.ts';
 import { savepointCommandsOf } from '../decide.ts';
 import type { RunStatement } from '../sql.ts';
 import { answerLookup, type Lender } from './lender-lookup.ts';
@@ -49,16 +49,13 @@ export function createLentOrder(run: RunStatement) {
     });
   };
 
-  const calls: Required<CallQueue> = {
-    ...queue,
-    watchRollback() {
+  return {
+    calls: queue,
+    /** @returns a function that tells whether a savepoint that is open now has been rolled back */
+    watchRollback(): () => boolean {
       const position = savepointPosition();
       return () => isRolledBack(position);
     },
-  };
-
-  return {
-    calls,
     add({ text, send, hold }: UserStatement): unknown {
       const commands = savepointCommandsOf(text);
       const onError = savepoints.add(commands);
