@@ -57,11 +57,11 @@ const factoriesIn = (text: string): readonly string[] =>
     return layerFactory.test(name) && (isImport || name !== 'redrive') ? [name] : [];
   });
 
-test('the simulator assembles no layers, except for version 0.1.0, which has no runtime', () => {
+test('the simulator assembles no layers', () => {
   const assembling = ourFiles('tools/simulate').filter(
     (file) => file.endsWith('.ts') && factoriesIn(textOf(file)).length > 0,
   );
-  expect(assembling).toEqual(['tools/simulate/scenarios/basic/released-process.ts']);
+  expect(assembling).toEqual([]);
   expect(factoriesIn("import { createFifo as fifo, redrive, firestoreStore } from 'x';")).toEqual([
     'createFifo',
     'redrive',

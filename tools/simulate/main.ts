@@ -10,7 +10,6 @@ import {
 } from './runner/planted-bugs.ts';
 import {
   isInOwnRange,
-  type MixedRelease,
   mixedReleases,
   runsOf,
   type ScenarioName,
@@ -25,15 +24,14 @@ const usage = `npm run simulate -- [--seeds N] [--from S] [--minutes M] [--seed 
 Runs the toolkit's own code in virtual time with injected faults, and checks its guarantees (docs/internals/verification.md).
 
   --seeds N             the number of seeds; 1000 by default. Every fourth adds a run of the services scenario,
-                        every eighth one of outage and one of recovery, and every 16th one of isolation and one of cancellation.
-                        Then each protection is removed, which must make a run fail
+                        every eighth one of outage and one of recovery, every 16th one of isolation and one of cancellation,
+                        and every 32nd one of upgrade. Then each protection is removed, which must make a run fail
   --from S              the first seed; 1 by default
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes
   --seed S              print one run as a timeline; a failing run is minimized first
-  --mixed               run an earlier release beside the current code in every run, and remove no protections.
+  --mixed               run version ${mixedReleases[0]} beside the current code in every run, and remove no protections.
                         By default, every fifth seed is repeated in this way
-  --release VERSION     with --mixed, the release of every run: ${mixedReleases.join(', ')}
   --record              save the failing seed for each protection in tools/simulate/seeds.json, to be tried first next time
   --threads N           how many runs at a time; as many as there are cores by default
   --without PROTECTION  remove one protection and search for a failing run; an unknown name lists them all`;
@@ -60,7 +58,6 @@ async function main(): Promise<number> {
       without: text,
       threads: text,
       scenario: text,
-      release: text,
       mixed: { type: 'boolean' },
       record: { type: 'boolean' },
       help: { type: 'boolean' },
@@ -85,14 +82,9 @@ async function main(): Promise<number> {
   const isMixed = values.mixed === true;
   if (isMixed && (without || values.record))
     throw new Error('--mixed removes no protections; omit --without and --record');
-  const release = mixedReleases.find((version) => version === values.release);
-  if (values.release !== undefined && !(release && isMixed))
-    throw new Error(
-      `--release is ${values.release}; it needs --mixed, and must be one of ${mixedReleases.join(', ')}`,
-    );
   const taken = without ? { without: removalOf(without) } : {};
   if (values.seed !== undefined)
-    return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true, isMixed, release });
+    return tell({ ...taken, seeds: [whole('seed', values.seed)], tells: true, isMixed });
   if (without) {
     const { broken } = await run(
       searchFor(without, whole('seeds', values.seeds ?? String(mostSeeds))),
@@ -109,7 +101,6 @@ async function main(): Promise<number> {
     threads,
     scenario,
     isMixed,
-    release,
   });
 }
 
@@ -128,7 +119,6 @@ type Proof = {
   readonly scenario: ScenarioName | undefined;
   readonly records: boolean;
   readonly isMixed: boolean;
-  readonly release: MixedRelease | undefined;
 };
 
 function add(sums: Map<string, Tested>, counts: Readonly<Record<string, Tested>>): void {
@@ -152,7 +142,6 @@ async function proof({
   scenario,
   records,
   isMixed,
-  release,
 }: Proof): Promise<number> {
   const sum = {
     seeds: 0,
@@ -185,14 +174,14 @@ async function proof({
       );
       if (!isMixed) yield { seeds: chunk };
       const mixed = chunk.filter((seed) => isMixed || seed % mixedEvery === 0);
-      yield { seeds: mixed, isMixed: true, release };
+      yield { seeds: mixed, isMixed: true };
     }
   }
   const failingRuns = new Set<string>();
   const report = (broken: readonly Broken[], wasMixed = false): void => {
     for (const { seed, row, what } of broken) {
       sum.broken += 1;
-      const label = `${seed}${wasMixed ? ' --mixed' : ''}${release ? ` --release ${release}` : ''}`;
+      const label = `${seed}${wasMixed ? ' --mixed' : ''}`;
       failingRuns.add(label);
       console.log(`seed ${label} breaks “${row}”: ${what}`);
     }

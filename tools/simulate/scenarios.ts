@@ -15,7 +15,7 @@ import { planOf as isolationPlanOf } from './scenarios/isolation/random-plan.ts'
 import { simulate as simulateIsolation } from './scenarios/isolation/run.ts';
 import { situations as isolationSituations } from './scenarios/isolation/situations.ts';
 import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
-import { planOf as outagePlanOf } from './scenarios/outage/plan.ts';
+import { planOf as outagePlanOf, upgradePlanOf } from './scenarios/outage/plan.ts';
 import { simulate as simulateOutage } from './scenarios/outage/run.ts';
 import { situations as outageSituations } from './scenarios/outage/situations.ts';
 import { promises as recoveryPromises } from './scenarios/recovery/guarantees.ts';
@@ -74,7 +74,7 @@ type AnyOutcome = {
 };
 
 type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
-  readonly planOf: (seed: number, release?: MixedRelease) => Plan;
+  readonly planOf: (seed: number) => Plan;
   readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
   readonly promises: readonly SimulatedPromise<Outcome>[];
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
@@ -102,7 +102,7 @@ function scenario<
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, release = undefined) {
-      const plan = { ...parts.planOf(seed, release), release };
+      const plan = { ...parts.planOf(seed), release };
       const outcome = await simulate(plan, isTold);
       if (outcome instanceof EndlessRun) return reportOf(outcome);
       return {
@@ -119,15 +119,11 @@ function scenario<
     async shortestStory(seed, row, release) {
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
-      const plan = await shortened(
-        { ...parts.planOf(seed, release), release },
-        parts,
-        async (tried) => {
-          const outcome = await simulate(tried, false);
-          if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
-          return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
-        },
-      );
+      const plan = await shortened({ ...parts.planOf(seed), release }, parts, async (tried) => {
+        const outcome = await simulate(tried, false);
+        if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
+        return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
+      });
       const outcome = await parts.simulate(plan, true);
       return [`set up with ${JSON.stringify(plan.setup)}`, ...outcome.story, ...brokenIn(outcome)];
     },
@@ -219,6 +215,13 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     simulate: simulateCancellation,
     promises: cancellationPromises,
     situations: cancellationSituations,
+    lists: ['items', 'disasters'],
+    leastPlaces: 1,
+  }),
+  upgrade: scenario({
+    planOf: upgradePlanOf,
+    simulate: simulateOutage,
+    promises: outagePromises,
     lists: ['items', 'disasters'],
     leastPlaces: 1,
   }),

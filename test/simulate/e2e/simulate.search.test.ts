@@ -10,7 +10,7 @@ const firstSeeds = Array.from({ length: 100 }, (_, index) => seed + 1 + index * 
 describe.for(firstSeeds)('simulated runs from seed %d', { timeout: 1_800_000 }, (first) => {
   test.for([
     ['on the current code', seedsPerTest, false],
-    ['beside a released version', seedsPerTest / 4, true],
+    ['beside the previous release', seedsPerTest / 4, true],
   ] as const)('keep every guarantee %s', async ([, count, isMixed]) => {
     const { broken } = await run({ seeds: runsOf(first, count), isMixed });
     const failures = broken.map(

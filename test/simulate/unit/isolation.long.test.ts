@@ -41,7 +41,7 @@ describe.for([
   // If this test fails, a change to the simulator means that the plan no longer triggers the old
   // bug.
   test(`version 0.6.0 ${fault}`, async () => {
-    const outcome = await simulate({ ...plan, release: '0.6.0', releaseChance: 1 });
+    const outcome = await simulate({ ...plan, earlier: { release: '0.6.0', untilMs: Infinity } });
     expect(checkFault(outcome).broken).not.toEqual([]);
   });
 });

@@ -1,5 +1,5 @@
 /** @module-tag git-history */
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { assert, expect, onTestFinished, test, vi } from 'vitest';
 import type { Machine } from '../../../tools/simulate/engine/machine.ts';
 import {
   type MixedRelease,
@@ -9,6 +9,9 @@ import {
   scenarioNameOf,
   scenarioNames,
 } from '../../../tools/simulate/runner/scenario-seeds.ts';
+import { promises as outagePromises } from '../../../tools/simulate/scenarios/outage/guarantees.ts';
+import { upgradePlanOf } from '../../../tools/simulate/scenarios/outage/plan.ts';
+import { simulate as simulateOutage } from '../../../tools/simulate/scenarios/outage/run.ts';
 import { planOf as retriesPlanOf } from '../../../tools/simulate/scenarios/retries/plan.ts';
 import { simulate as simulateRetries } from '../../../tools/simulate/scenarios/retries/run.ts';
 import { followedIn } from '../../../tools/simulate/scenarios/retries/waiting-guarantees.ts';
@@ -18,8 +21,12 @@ import { simulate as simulateServerless } from '../../../tools/simulate/scenario
 import { planOf as teamsPlanOf } from '../../../tools/simulate/scenarios/teams/plan.ts';
 import { simulate as simulateTeams } from '../../../tools/simulate/scenarios/teams/run.ts';
 import { scenarios } from '../../../tools/simulate/scenarios.ts';
-import { currentLibrary, runsVersion030 } from '../../../tools/simulate/toolkit/library.ts';
-import { commitOf, released } from '../../../tools/simulate/toolkit/released-versions.ts';
+import { currentLibrary } from '../../../tools/simulate/toolkit/library.ts';
+import {
+  commitOf,
+  earlierReleases,
+  released,
+} from '../../../tools/simulate/toolkit/released-versions.ts';
 
 const seedsOf = (name: ScenarioName) =>
   runsOf(1, 3_200)
@@ -37,24 +44,27 @@ test.for(mixedReleases)(
   },
 );
 
-test('a frozen 0.4.0 worker does not outlive the upgrade that precedes a replay', async () => {
-  const { checks } = await scenarios.outage.run(8_375_225_527, false, '0.4.0');
-  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-});
+test.for(earlierReleases)(
+  'the workers of %s have ended before the current code takes over their data',
+  async (release) => {
+    const plan = seedsOf('upgrade')
+      .map(upgradePlanOf)
+      .find(({ earlier }) => earlier?.release === release);
+    assert(plan?.earlier);
+    const { untilMs } = plan.earlier;
+    const outcome = await simulateOutage(plan);
+    expect(outagePromises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
+    const [before, after] = [
+      outcome.runs.filter(({ beganAtMs }) => beganAtMs < untilMs),
+      outcome.runs.filter(({ beganAtMs }) => beganAtMs >= untilMs),
+    ].map((runs) => [...new Set(runs.map(({ machine }) => machine.library))]);
+    expect([before, after]).toEqual([[released(release)], [currentLibrary]]);
+  },
+);
 
-test('the run after a crashed transaction of 0.1.0 may have the same fence', async () => {
-  const { checks } = await scenarios.basic.run(4_094_014_256, false);
-  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-});
-
-const scenariosByRelease = mixedReleases
-  .flatMap((release) => scenarioNames.map((name) => [name, release] as const))
-  // Version 0.3.0 lacks the commands that the `outage` scenario runs, and rejects the options that
-  // the `isolation` scenario sets.
-  .filter(([name, release]) => !['outage', 'isolation'].includes(name) || release !== '0.3.0')
-  // The `recovery` scenario may start a replay at any time, and workers up to 0.4.0 do not keep
-  // their guarantees during a replay.
-  .filter(([name, release]) => name !== 'recovery' || !['0.3.0', '0.4.0'].includes(release));
+const scenariosByRelease = mixedReleases.flatMap((release) =>
+  scenarioNames.map((name) => [name, release] as const),
+);
 
 test.for(scenariosByRelease)(
   'mixed runs of %s start the current code and version %s, and keep every guarantee',
@@ -137,33 +147,28 @@ test.for([
   },
 );
 
-test('a retry republishes a dead letter while 0.3.0 with keys in Redis is registered', async () => {
-  const seed = 100_887_550;
-  const { publications, effects } = await simulateTeams({ ...teamsPlanOf(seed), release: '0.3.0' });
-  expect(publications.filter(({ id }) => id === 'b1').map(({ seq }) => seq)).toEqual([1, 2]);
-  expect(effects.filter(({ id }) => id === 'b1')).toHaveLength(1);
-  const { checks } = await scenarios.teams.run(seed, false, '0.3.0');
-  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-});
-
 const rollouts = {
-  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), release: '0.3.0' }),
-  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), release: '0.3.0' }),
+  'pull-rollout': (seed: number) => simulateRetries({ ...pullPlanOf(seed), release: '0.7.0' }),
+  'push-rollout': (seed: number) => simulateServerless({ ...pushPlanOf(seed), release: '0.7.0' }),
 };
 
 test.for([
   ['a worker parked at once', 'pull-rollout', isAtOnce],
   ['a closing pull parked', 'pull-rollout', isOnClose],
   ['a closing receiver parked', 'push-rollout', isOnClose],
-] as const)('version 0.3.0 runs a message that %s', { timeout: 90_000 }, async ([, name, fits]) => {
-  let isFound = false;
-  for (const seed of seedsOf(name)) {
-    const outcome = await rollouts[name](seed);
-    const ids = outcome.parkings.filter((one) => fits(one, outcome)).map(({ id }) => id);
-    isFound = outcome.effects.some(
-      ({ id, machine }) => runsVersion030(machine) && ids.includes(id),
-    );
-    if (isFound) break;
-  }
-  expect(isFound).toBe(true);
-});
+] as const)(
+  'each version runs a message that %s in the other',
+  { timeout: 90_000 },
+  async ([, name, fits]) => {
+    const missing = new Set([currentLibrary, released('0.7.0')]);
+    for (const seed of seedsOf(name)) {
+      const outcome = await rollouts[name](seed);
+      for (const parking of outcome.parkings.filter((one) => fits(one, outcome)))
+        for (const { id, machine } of outcome.effects)
+          if (id === parking.id && machine.library !== parking.machine.library)
+            missing.delete(machine.library);
+      if (missing.size === 0) break;
+    }
+    expect(missing.size).toBe(0);
+  },
+);

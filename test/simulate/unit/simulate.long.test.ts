@@ -1,6 +1,5 @@
 /** @module-tag git-history */
 import { expect, test } from 'vitest';
-import { promises } from '../../../tools/simulate/scenarios/basic/guarantees.ts';
 import { planOf } from '../../../tools/simulate/scenarios/basic/plan.ts';
 import { simulate } from '../../../tools/simulate/scenarios/basic/run.ts';
 import { scenarioOf } from '../../../tools/simulate/scenarios.ts';
@@ -130,48 +129,14 @@ test.each([
   ['a redrive meets the unfinished run of another message', 6_000_092_099],
   ['an owner of retries steps down behind a dead process', 736_325],
   ['a duplicate stores a dead letter again while a retry of its message waits', 6_289_559_958],
-  ['0.6.0 runs a retry that a replay then repeats', 6_000_122_470],
-])('beside 0.6.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
-  const { checks } = await scenarioOf(seed).run(seed, false, '0.6.0');
+])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
+  const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-});
-
-test.each([
-  ['its clock is ahead', 3_140_967_347],
-  ['it is frozen before its handler begins', 3_140_968_336],
-])(
-  'every guarantee holds if 0.3.0 makes no claim, and %s',
-  { timeout: 60_000 },
-  async (_, seed) => {
-    const { checks } = await scenarioOf(seed).run(seed, false, '0.3.0');
-    expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-  },
-);
-
-test('beside 0.4.0, the stopped queue of an ordering key continues within a day', {
-  timeout: 60_000,
-}, async () => {
-  const seed = 8_480_116_315;
-  const { checks } = await scenarioOf(seed).run(seed, false, '0.4.0');
-  expect(checks.flatMap(({ broken }) => broken)).toEqual([]);
-});
-
-test('0.1.0 and current processes share a run without violating a guarantee', async () => {
-  const ranOld = new Set<boolean>();
-  for (const plan of seeds(1, 80)
-    .map((seed) => planOf(seed))
-    .filter(({ setup }) => setup.hasFirstRelease)) {
-    const outcome = await simulate(plan);
-    expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
-    for (const { machine } of outcome.runs) ranOld.add(outcome.released.includes(machine));
-  }
-  expect(ranOld.size).toBe(2);
 });
 
 test('each program runs, under the preset of connect or of functions, and some runs mix the two', async () => {
   const deployments = new Set<string>();
   for (const plan of seeds(1, 40).map((seed) => planOf(seed))) {
-    if (plan.setup.hasFirstRelease) continue;
     const { story } = await simulate(plan, true);
     const lines = story.join('\n');
     for (const [, subscription, route] of lines.matchAll(

@@ -32,9 +32,11 @@ export function createStage(plan: Troubles, isTold: boolean) {
   const tell = (text: () => string): void => {
     if (isTold) story.push(`${(sinceMs() / 1_000).toFixed(3).padStart(9)} s  ${text()}`);
   };
-  const rollout = { isFinished: !plan.release };
-  // Some runs of the `services` scenario use version 0.3.0 without being mixed runs.
-  const { release = '0.3.0', releaseChance = 0.5 } = plan;
+  const releaseOf = (name: string) => {
+    const { earlier, release } = plan;
+    if (earlier && sinceMs() < earlier.untilMs) return earlier.release;
+    return release && diceOf(`library of ${name}`).strikes(release, 0.5) ? release : undefined;
+  };
   let downUntilMs = 0;
   const isDown = () => time.nowMs() < downUntilMs;
   const documents = createDocuments(time.nowMs);
@@ -49,18 +51,16 @@ export function createStage(plan: Troubles, isTold: boolean) {
     tell,
     isDown,
     documents,
-    /** After the rollout has finished, every new machine runs the current version. */
-    rollout,
     misfortunes: misfortunes.struck,
     redis: createRedis(time.nowMs),
     /** Reads a Firestore collection directly, without a simulated call. */
     all: <T>(collection: string): T[] =>
       [...(documents.collections.get(collection)?.values() ?? [])].map(({ fields }) => fields as T),
     deliveryTrouble: (): BrokerTrouble => (isTroubled() ? plan.broker : calmBroker),
-    startMachine(name: string, skewMs: number, mayBeOld = !rollout.isFinished): Machine {
-      const isOld = mayBeOld && diceOf(`library of ${name}`).strikes(release, releaseChance);
-      if (isOld) tell(() => `${name} has version ${release}`);
-      const library = isOld ? released(release) : currentLibrary;
+    startMachine(name: string, skewMs: number, mayBeOld = true): Machine {
+      const release = mayBeOld ? releaseOf(name) : undefined;
+      if (release) tell(() => `${name} has version ${release}`);
+      const library = release ? released(release) : currentLibrary;
       return createMachine({
         name,
         library,

@@ -1,4 +1,3 @@
-import type { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Clock, System } from '../../../src/shared/core/ports.ts';
 import type { Library } from '../toolkit/library.ts';
 import type { Dice } from './random.ts';
@@ -70,11 +69,7 @@ export type Machine = {
    * Wraps a service, so that each method becomes a call of this machine. Each version of the
    * library recognizes only its own error class.
    */
-  reach<Port extends object>(
-    port: Port,
-    code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
-    Failure?: typeof ToolkitError,
-  ): Port;
+  reach<Port extends object>(port: Port, code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE'): Port;
 };
 
 export type MachineParts = {
@@ -263,9 +258,8 @@ export function createMachine({
     reach<Port extends object>(
       port: Port,
       code: 'STORE_UNAVAILABLE' | 'SERVICE_UNAVAILABLE',
-      Failure = library.ToolkitError,
     ): Port {
-      const failure = () => new Failure(code, 'no answer');
+      const failure = () => new library.ToolkitError(code, 'no answer');
       const calls = Object.entries(port).map(([name, member]: [string, unknown]) => [
         name,
         typeof member === 'function'

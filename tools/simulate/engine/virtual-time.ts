@@ -1,11 +1,11 @@
 import { timerHeap } from '../../../src/emulator/core/timer-heap.ts';
+import type { Clock } from '../../../src/shared/core/ports.ts';
 
 /**
  * The global clock of a run. Everything happens in timed events, and all consequences of an event
  * run before the next event.
  */
-export type VirtualTime = {
-  nowMs(): number;
+export type VirtualTime = Clock & {
   /** @returns a function that cancels the event */
   at(atMs: number, run: () => void): () => void;
   pause(ms: number): Promise<undefined>;
@@ -36,12 +36,15 @@ export function virtualTime(startMs: number, onStep?: () => void): VirtualTime {
     }
     nowMs = untilMs;
   };
+  const at: VirtualTime['at'] = (atMs, run) => {
+    const event = events.add(Math.max(atMs, nowMs), run);
+    return () => events.cancel(event);
+  };
   return {
     nowMs: () => nowMs,
-    at(atMs, run) {
-      const event = events.add(Math.max(atMs, nowMs), run);
-      return () => events.cancel(event);
-    },
+    monotonicMs: () => nowMs - startMs,
+    at,
+    after: (delayMs, run) => at(nowMs + delayMs, run),
     pause: (ms) =>
       new Promise((resolve) => void events.add(nowMs + Math.max(ms, 0), () => resolve(undefined))),
     jumpTo(atMs) {

@@ -8,6 +8,7 @@
  * `recovery`: after a bad deployment, an operator gives commands in any order, or follows the advice.
  * `isolation`: healthy messages arrive beside slow, failing and crashing ones, under flow control.
  * `cancellation`: publishers send the delay function messages, cancellations and repeats of both.
+ * `upgrade`: the incidents of `outage`, on the data that the workers of an earlier release have left.
  */
 export const scenarioNames = [
   'basic',
@@ -21,6 +22,7 @@ export const scenarioNames = [
   'recovery',
   'isolation',
   'cancellation',
+  'upgrade',
 ] as const;
 export type ScenarioName = (typeof scenarioNames)[number];
 
@@ -45,6 +47,7 @@ const ownRanges = [
   { name: 'outage', from: 8_000_000_000, every: 8 },
   { name: 'isolation', from: 9_000_000_000, every: 16 },
   { name: 'cancellation', from: 5_000_000_000, every: 16 },
+  { name: 'upgrade', from: 10_000_000_000, every: 32 },
 ] as const;
 const rangeSize = 1_000_000_000;
 
@@ -73,20 +76,9 @@ export const runsOf = (first: number, count: number): number[] =>
       .map(({ from, every }) => from + ((seed / every) % rangeSize)),
   ]);
 
-/** The releases that run beside the current code in mixed runs. */
-export const mixedReleases = ['0.3.0', '0.4.0', '0.5.0', '0.6.0'] as const;
+/** Only the previous release runs beside the current code. */
+export const mixedReleases = ['0.7.0'] as const;
 export type MixedRelease = (typeof mixedReleases)[number];
-
-/**
- * The release of a seed's mixed run. The period of 11 shares no factor with the periods that select
- * scenarios and setups. Version 0.3.0 ignores the commands of `outage`.
- */
-export function mixedReleaseOf(seed: number): MixedRelease {
-  const scenario = scenarioNameOf(seed);
-  if (seed % 11 >= 7) return '0.6.0';
-  if (seed % 11 >= 5 || scenario === 'isolation' || scenario === 'recovery') return '0.5.0';
-  return seed % 11 < 2 && scenario !== 'outage' ? '0.3.0' : '0.4.0';
-}
 
 /** The seeds that select a scenario, or all seeds if no scenario is given. */
 export const seedsOf = (scenario: ScenarioName | undefined, seeds: number[]): number[] =>

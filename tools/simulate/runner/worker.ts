@@ -3,7 +3,7 @@ import { parentPort, workerData } from 'node:worker_threads';
 import { endsRow } from '../engine/step-limit.ts';
 import { loadInstead } from '../planting/load.ts';
 import type { Sources } from '../planting/plant.ts';
-import { type MixedRelease, mixedReleaseOf } from './scenario-seeds.ts';
+import { mixedReleases } from './scenario-seeds.ts';
 
 /**
  * The name of a protection, and the files to load instead of the originals in order to remove it.
@@ -20,8 +20,6 @@ export type Job = {
   readonly switched?: { readonly sources: Sources; readonly names: readonly string[] };
   readonly tells?: boolean;
   readonly isMixed?: boolean;
-  /** The release of every mixed run; by default each seed selects its own. */
-  readonly release?: MixedRelease | undefined;
 };
 export type Broken = {
   readonly seed: number;
@@ -46,8 +44,8 @@ export type Done = {
   readonly story: readonly string[];
 };
 
-const { seeds, without, switched, tells = false, isMixed = false, release } = workerData as Job;
-const releaseOf = (seed: number) => (isMixed ? (release ?? mixedReleaseOf(seed)) : undefined);
+const { seeds, without, switched, tells = false, isMixed = false } = workerData as Job;
+const release = isMixed ? mixedReleases[0] : undefined;
 // Each thread loads the whole toolkit.
 enableCompileCache();
 loadInstead(without?.sources ?? switched?.sources ?? []);
@@ -69,7 +67,7 @@ for (const [index, seed] of seeds.entries()) {
   const removed = switched?.names[index];
   parentPort?.postMessage({ running: seed } satisfies Progress);
   Object.assign(globalThis, { removedProtection: removed });
-  const report = await scenarioOf(seed).run(seed, tells, releaseOf(seed));
+  const report = await scenarioOf(seed).run(seed, tells, release);
   done.seeds += 1;
   for (const name of ['messages', 'kills', 'faults'] as const) done[name] += report[name];
   for (const found of report.checks) {
@@ -83,5 +81,5 @@ parentPort?.postMessage({ running: undefined } satisfies Progress);
 const [first] = broken;
 // To minimize an endless run would take hundreds of runs up to the limit.
 if (tells && first && first.row !== endsRow)
-  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, releaseOf(first.seed));
+  story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, release);
 parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);

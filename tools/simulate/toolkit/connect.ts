@@ -1,5 +1,6 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
+import type { ReceiverConfig } from '../../../src/runtime/transports/receive.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
 import type { Releaser } from '../fakes/cloud-tasks.ts';
 import { untilStarted } from '../fakes/platform.ts';
@@ -18,6 +19,25 @@ import {
 } from './settings.ts';
 
 /**
+ * The limits that the functions take from their variables, and the low-level layers from their
+ * options. Unlike `retry` and `timeoutMs`, they set no back-off and allow a late result.
+ */
+export type Limits = {
+  readonly dedup?: { readonly maxAttempts?: number; readonly maxRunMs?: number };
+  readonly fifo?: { readonly maxAttempts: number };
+};
+
+function withLimits<Config extends Pick<ReceiverConfig, 'consumer'>>(
+  config: Config,
+  limits?: Limits,
+): Config {
+  const { consumer } = config;
+  const dedup = { ...consumer.dedup, ...limits?.dedup };
+  const fifo = { ...consumer.fifo, options: { ...consumer.fifo?.options, ...limits?.fifo } };
+  return { ...config, consumer: { ...consumer, dedup, fifo } };
+}
+
+/**
  * `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no
  * token.
  */
@@ -25,6 +45,7 @@ export function openOn(
   { machine, ports, firestore }: Host,
   {
     store,
+    limitsOf,
     ...options
   }: Pick<
     ConnectOptions,
@@ -36,7 +57,10 @@ export function openOn(
     | 'create'
     | 'deadLetterTopic'
     | 'streamRetentionDays'
-  >,
+  > & {
+    /** `connect` has no options for these, so they are given to its runtime. */
+    readonly limitsOf?: (subscription: string) => Limits | undefined;
+  },
   variables: Environment = environment,
 ) {
   const { configOfOptions, createRuntime, toolkitOf } = machine.library;
@@ -48,21 +72,31 @@ export function openOn(
     { ...variables, GAE_SERVICE: 'default' },
   );
   const runtime = createRuntime(config, ports);
-  const { toolkit } = toolkitOf(runtime, { pubsub: unused, firestore: () => firestore });
+  const limited: typeof runtime = {
+    ...runtime,
+    subscribe: (one, handle) => runtime.subscribe(withLimits(one, limitsOf?.(one.name)), handle),
+    receive: (one, handle) => runtime.receive(withLimits(one, limitsOf?.(one.name)), handle),
+  };
+  const { toolkit } = toolkitOf(limited, { pubsub: unused, firestore: () => firestore });
   return { runtime, toolkit };
 }
 
 export const connectOn = (...given: Parameters<typeof openOn>): Toolkit => openOn(...given).toolkit;
 
+export const billingLimits = (setup: Setup, subscription: string): Limits => ({
+  dedup: { maxRunMs, maxAttempts: dedupAttemptsOf(setup, subscription) },
+  fifo: { maxAttempts: setup.maxAttempts },
+});
+
 /** Subscribes billing's handler to each of its subscriptions. */
 export function subscribeBilling(host: Host, toolkit: Toolkit, setup: Setup, handle: Handle): void {
-  const { transaction, leaseMs, storeTimeoutMs, maxAttempts, commitEvery, onPoison } = setup;
+  const { transaction, leaseMs, storeTimeoutMs, commitEvery, onPoison } = setup;
   for (const name of billingSubscriptions(setup)) {
     const options = {
       consumer,
       topic: 'orders',
-      dedup: { leaseMs, storeTimeoutMs, maxRunMs, maxAttempts: dedupAttemptsOf(setup, name) },
-      fifo: { leaseMs, storeTimeoutMs, maxAttempts, commitEvery, gapTimeoutMs, onPoison },
+      dedup: { leaseMs, storeTimeoutMs },
+      fifo: { leaseMs, storeTimeoutMs, commitEvery, gapTimeoutMs, onPoison },
       pull: { maxExtensionMs },
     } satisfies SubscribeOptions;
     void untilStarted(host, 'subscribe', () =>

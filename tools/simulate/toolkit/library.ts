@@ -12,12 +12,10 @@ import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { deadLetter } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import { toolkitVersion } from '../../../src/shared/core/version.ts';
 import { createSemaphore } from '../../../src/shared/execution/semaphore.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
 
 export const currentLibrary = {
-  toolkitVersion: toolkitVersion as string,
   configOf,
   configOfOptions,
   createRuntime,
@@ -40,10 +38,6 @@ export const currentLibrary = {
  * the released versions to it in `released-versions.ts`.
  */
 export type Library = typeof currentLibrary;
-
-/** Version 0.3.0 gives fewer guarantees. Later releases must pass the checks of the current code. */
-export const runsVersion030 = ({ library }: { readonly library: Library }): boolean =>
-  library.toolkitVersion === '0.3.0';
 
 /** The commands of the CLI, on a runtime of the machine's version. */
 export const operatorOn = <Transaction>(

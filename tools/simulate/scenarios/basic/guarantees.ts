@@ -1,8 +1,6 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
-import { lateMs, type Machine } from '../../engine/machine.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
-import { dedupAttemptsOf, subscriptions } from '../../toolkit/settings.ts';
+import { lateMs } from '../../engine/machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
 
@@ -233,8 +231,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     row: 'A message that has failed `FIFO_MAX_ATTEMPTS` times stops its stream',
     check(outcome) {
       const { maxAttempts } = outcome.plan.setup;
-      // Version 0.1.0 counts a failed store call as an attempt.
-      return each(outcome.released.length > 0 ? [] : outcome.givenUp, (one) => {
+      return each(outcome.givenUp, (one) => {
         const attempts = attemptsBy(one, outcome);
         return (
           attempts < maxAttempts &&
@@ -246,13 +243,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check({ deadly, failovers, plan: { setup } }) {
-      // Version 0.3.0 does not isolate a last attempt, so the current version repeats that attempt
-      // in isolation.
-      const unisolated = Number(deadly.some(({ machine }) => runsVersion030(machine)));
       // While other handlers share its process, a message can use its last attempt only at the
       // fourth crash.
       const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
-      const most = (crashes + unisolated) * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      const most = crashes * (1 + (setup.store === 'redis' ? failovers.length : 0));
       // A crash within a group of messages that commit together counts for the group's first
       // message.
       const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
@@ -274,10 +268,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A later run of a key has a higher `fence`',
     check(outcome) {
-      const { runs, released, failovers } = outcome;
+      const { runs, failovers } = outcome;
       const { setup } = outcome.plan;
-      const skewOf = ({ name }: Machine) =>
-        outcome.plan.skewsMs['ABC'.indexOf(name.charAt(0))] ?? 0;
       // The messages of a transaction share the fence of its claim, which a forced command can take.
       const isOfTakenClaim = (run: Run, index: number) =>
         wasForced({ ...run, atMs: run.beganAtMs }, outcome) &&
@@ -285,17 +277,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           .slice(0, index)
           .some(({ machine, fence }) => machine === run.machine && fence === run.fence);
       // After Redis has lost a record, the fencing token restarts from the worker's clock, which
-      // may be a minute behind. In 0.1.0, it restarts from 1.
+      // may be a minute behind.
       const isRestartedFence = (fence: number) =>
-        setup.store === 'redis' &&
-        failovers.length > 0 &&
-        (released.length > 0 || fence >= (startMs - minute) * 1_000);
-      // The first run of a message in a compact stream may also leave no record, and so may a
-      // crashed transaction of 0.1.0.
-      const isOfReleased = (fence: number) =>
-        (setup.isCompact || setup.transaction) && released.length > 0 && fence < startMs;
-      const isPlainLimited =
-        dedupAttemptsOf(setup, setup.splitsPlain ? subscriptions.plain : subscriptions.billing) > 0;
+        setup.store === 'redis' && failovers.length > 0 && fence >= (startMs - minute) * 1_000;
       const fenced = byMessage(
         runs.filter((run, index) => run.fence !== undefined && !isOfTakenClaim(run, index)),
       );
@@ -308,48 +292,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
             run.fence === before &&
             run.machine === machine &&
             run.attempt === attempt;
-          // A transaction of 0.1.0 or 0.3.0 makes no claim, which would record its fence and keep a
-          // concurrent run out.
-          const isUnclaimed =
-            setup.transaction &&
-            run.fence === before &&
-            [machine, run.machine].some(
-              (one) => one && (released.includes(one) || runsVersion030(one)),
-            );
-          // Such a transaction can also overtake a claim whose handler has not begun, and then gets
-          // the record's next revision.
-          const isOvertaken =
-            setup.transaction &&
-            run.fence === before - 1 &&
-            machine !== undefined &&
-            released.includes(machine);
-          // Without a claim, the fence of 0.3.0 comes from its own clock, which may be ahead.
-          const isOfFastClock =
-            setup.transaction &&
-            run.stream === undefined &&
-            !isPlainLimited &&
-            machine !== undefined &&
-            runsVersion030(machine) &&
-            before - (run.fence ?? 0) <= skewOf(machine) * 1_000;
-          // It may also have read that clock before a freeze.
-          const isFromBeforeFreeze =
-            setup.transaction &&
-            runsVersion030(run.machine) &&
-            run.machine.thaws.some(
-              (atMs) => atMs * 1_000 > (run.fence ?? 0) && atMs <= startMs + run.beganAtMs,
-            );
-          const isExcused =
-            isRepeated || isUnclaimed || isOvertaken || isOfFastClock || isFromBeforeFreeze;
-          return { ...run, before, isExcused };
+          return { ...run, before, isRepeated };
         }),
       );
       return each(
         pairs,
-        ({ key, fence = 0, before, isExcused }) =>
+        ({ key, fence = 0, before, isRepeated }) =>
           fence <= before &&
-          !isExcused &&
+          !isRepeated &&
           !isRestartedFence(fence) &&
-          !isOfReleased(fence) &&
           `${key} ran with the fence ${fence} after ${before}`,
       );
     },
@@ -408,11 +359,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'Everything stored about a finished message expires',
-    check({ stored, machines, released, timersAtRest }) {
-      // Version 0.1.0 does not know the timers of streams, so they stay after a complete rollback.
-      const isRolledBack = machines.every((one) => !one.isAlive() || released.includes(one));
+    check({ stored, machines, timersAtRest }) {
       const documents = each(
-        stored.filter(({ collection }) => !(isRolledBack && collection === 'ptk-retries')),
+        stored,
         ({ collection, expires }) =>
           !expires && !lasting.includes(collection) && `a document of ${collection} stays for ever`,
       );
@@ -430,21 +379,14 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A copy of a message is not acked while the message is still being handled. If a handler outlives its lease',
-    check({ stopped, plan, runs, failovers, released }) {
+    check({ stopped, plan, runs, failovers }) {
       const { calls, disasters, commands } = plan;
       const isCalm =
         Object.values(calls).every((chance) => chance === 0) &&
         !disasters.some(({ kind }) => kind === 'outage') &&
         failovers.length === 0;
       if (!isCalm || commands.some(({ force }) => force)) return { tests: 0, broken: [] };
-      // Released versions run a transaction without a lease, and so take over when they commit.
-      const unleased = runs.filter(
-        ({ stream, machine }) =>
-          stream === undefined && (released.includes(machine) || runsVersion030(machine)),
-      );
-      const isTakenOver = ({ key }: Pick<Effect, 'key'>) =>
-        plan.setup.transaction && unleased.some((run) => run.key === key);
-      const broken = stopped.filter((run) => run.machine.stops.length === 0 && !isTakenOver(run));
+      const broken = stopped.filter((run) => run.machine.stops.length === 0);
       return {
         tests: runs.length,
         broken: broken.map(

@@ -75,9 +75,8 @@ export type Seen = {
     readonly isReported: boolean;
   }[];
   readonly failovers: number[];
-  /** Every process that the service ever had, and the processes that ran version 0.1.0. */
+  /** Every process that the service ever had. */
   readonly machines: Machine[];
-  readonly released: Machine[];
   /** How many timers each process may keep while it is idle. */
   readonly timersAtRest: Map<Machine, number>;
 };
@@ -104,7 +103,6 @@ export const nothingSeen = (): Seen => ({
   standstills: [],
   failovers: [],
   machines: [],
-  released: [],
   timersAtRest: new Map(),
 });
 

@@ -2,6 +2,7 @@ import type { CallTrouble } from '../../engine/machine.ts';
 import { createDice } from '../../engine/random.ts';
 import type { BrokerTrouble } from '../../fakes/pubsub.ts';
 import type { MixedRelease } from '../../runner/scenario-seeds.ts';
+import type { EarlierRelease } from '../../toolkit/released-versions.ts';
 
 /** A message to publish. Times count from the start of the run. */
 export type Sent = {
@@ -86,8 +87,6 @@ export type Setup = Deployment & {
   readonly maxAttempts: number;
   /** Publishers number in compact mode. */
   readonly isCompact: boolean;
-  /** Some processes run version 0.1.0. */
-  readonly hasFirstRelease: boolean;
 };
 
 /** The probability of each fault in a handler run. */
@@ -120,8 +119,8 @@ export type Troubles = {
    * and rollbacks.
    */
   readonly release?: MixedRelease | undefined;
-  /** The chance that a new process runs `release`; a half by default. */
-  readonly releaseChance?: number;
+  /** Every process that starts before `untilMs` runs this release. */
+  readonly earlier?: { readonly release: EarlierRelease; readonly untilMs: number };
 };
 
 /** All planned events of a run of this scenario, so that the run can be repeated and minimized. */
@@ -144,10 +143,10 @@ export const startMs = Date.UTC(2026, 0, 1);
 export const minute = 60_000;
 const places = 3;
 
-export function planOf(seed: number, release?: MixedRelease): Plan {
+export function planOf(seed: number): Plan {
   const plan = eventsOf(seed);
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
-  const { store, isCompact, hasFirstRelease } = plan.setup;
+  const { store, isCompact } = plan.setup;
   const billedBy = dice.isBelow(0.5) ? 'connect' : 'functions';
   // An app that is given Redis starts its relay only at its first `subscribe` or its first write to
   // the outbox.
@@ -156,14 +155,8 @@ export function planOf(seed: number, release?: MixedRelease): Plan {
     mayRelease && dice.isBelow(billedBy === 'connect' ? 0.75 : 0.5) ? 'connect' : 'appengine';
   const splitsPlain = isCompact || dice.isBelow(billedBy === 'connect' ? 0.1 : 0.4);
   const relays =
-    billedBy === 'functions' && !hasFirstRelease && dice.isBelow(0.2)
-      ? 'none'
-      : dice.isBelow(0.15)
-        ? 'all'
-        : 'one';
-  // A function's revisions do not share traffic, and earlier versions do not accept wake-ups.
-  const wakesFunctions =
-    billedBy === 'functions' && !hasFirstRelease && release !== '0.3.0' && dice.isBelow(0.5);
+    billedBy === 'functions' && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
+  const wakesFunctions = billedBy === 'functions' && dice.isBelow(0.5);
   const deployed: Plan = {
     ...plan,
     setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions },
@@ -255,7 +248,6 @@ function eventsOf(seed: number): Events {
       onPoison: pick('block', 'deadLetter'),
       maxAttempts: pick(0, 2, 2, 5),
       isCompact: seed % 3 === 0,
-      hasFirstRelease: false,
     },
     acts: delayed.flatMap(({ key, atMs, dueMs }): Act[] => {
       if (dice.isBelow(0.5)) return [];
@@ -343,7 +335,7 @@ function eventsOf(seed: number): Events {
   if (percent < 53) return withUnansweredWrites(plan);
   if (percent < 55) return withLostResponses(plan);
   if (percent < 56) return withRewoundStream(plan);
-  return percent < 90 ? plan : withReleased(plan);
+  return plan;
 }
 
 /** Most messages are given up, and publishing some of their dead letters fails. */
@@ -462,18 +454,4 @@ const withLostResponses = (plan: Events): Events => ({
   disasters: [],
   calls: { refused: 0, lost: 0.1, late: 0, slow: 0, frozen: 0 },
   handler: { ...plan.handler, fails: 0.9, slow: 0, killed: 0, frozen: 0, failover: 0 },
-});
-
-/**
- * Version 0.1.0 is known to violate guarantees under late writes and frozen processes, so a run
- * with that version has neither.
- */
-const withReleased = (plan: Events): Events => ({
-  ...plan,
-  setup: { ...plan.setup, hasFirstRelease: true },
-  disasters: plan.disasters.map((disaster) =>
-    disaster.kind === 'failover' ? disaster : { ...disaster, kind: 'kill' },
-  ),
-  calls: { ...plan.calls, late: 0, slow: 0, frozen: 0 },
-  handler: { ...plan.handler, frozen: 0 },
 });

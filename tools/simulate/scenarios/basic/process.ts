@@ -2,7 +2,12 @@ import type { Toolkit } from '../../../../src/connect/api.ts';
 import type { Outgoing } from '../../../../src/runtime/context/message.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Releaser } from '../../fakes/cloud-tasks.ts';
-import { connectOn, releaseRouteOf, subscribeBilling } from '../../toolkit/connect.ts';
+import {
+  billingLimits,
+  connectOn,
+  releaseRouteOf,
+  subscribeBilling,
+} from '../../toolkit/connect.ts';
 import {
   dedupFunction,
   delayFunction,
@@ -35,7 +40,7 @@ export type Program = {
   readonly subscriberTimers: number;
 };
 
-export type ProgramParts = {
+type ProgramParts = {
   readonly host: Host;
   readonly services: Services;
   readonly setup: Setup;
@@ -60,6 +65,7 @@ export function startProgram({
   const toolkit = connectOn(host, {
     relay: isRelay,
     numbering: isCompact ? 'compact' : 'outbox',
+    limitsOf: (name) => billingLimits(setup, name),
     ...(needsKeys && { store }),
   });
   broker.attach(subscriptions.delay, pushEndpoint(host, delayFunction(host, setup)));

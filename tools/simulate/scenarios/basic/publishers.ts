@@ -23,7 +23,7 @@ const untilAnyHas = <T>(
 ): Promise<T> => untilDone(world, name, () => world.programs, work);
 
 async function publish(world: World, sent: Sent): Promise<void> {
-  const { plan, seen, services, tell } = world;
+  const { seen, services, tell } = world;
   const { key, way, stream, dueMs } = sent;
   const text = `order ${key}`;
   const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
@@ -35,10 +35,8 @@ async function publish(world: World, sent: Sent): Promise<void> {
       const { system } = machine;
       const { firestore } = toolkit;
       tries += 1;
-      // A tracer gives each publish attempt different attributes, which 0.1.0 mistook for another
-      // message.
-      const traced = !plan.setup.hasFirstRelease &&
-        dueMs === undefined && { attributes: { span: system.randomId() } };
+      // A tracer gives each publish attempt different attributes.
+      const traced = dueMs === undefined && { attributes: { span: system.randomId() } };
       const outgoing: Outgoing = {
         key,
         text,

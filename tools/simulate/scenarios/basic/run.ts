@@ -16,13 +16,10 @@ import { createLetters, type Letters } from '../../fakes/dead-letter-subscriptio
 import { startSchedule } from '../../fakes/platform.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { endpointOf } from '../../toolkit/functions.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { type Host, hostOf, type Services } from '../../toolkit/ports.ts';
-import { released } from '../../toolkit/released-versions.ts';
 import {
   billingSubscriptions,
   consumer,
-  maxExtensionMs,
   maxRunMs,
   projectId,
   subscriptions,
@@ -34,7 +31,6 @@ import { type Bill, nothingSeen, type Outcome, type Seen } from './outcome.ts';
 import { type Disaster, minute, type Plan, startMs } from './plan.ts';
 import { type Program, startProgram } from './process.ts';
 import { startCallers } from './publishers.ts';
-import { startReleasedProgram } from './released-process.ts';
 
 /** What the handlers, callers and operators of one run of this scenario share. */
 export type World = Stage & {
@@ -62,11 +58,6 @@ const failoverLossMs = 1_000;
  * covers the gap timeout, clock skew and the next check.
  */
 const reportedWithinMinutes = 10;
-/**
- * After this time, an operator restarts a process of an earlier version whose handler hangs in a
- * stream.
- */
-const restartAfterMs = 13 * minute;
 /** Counting a duplicate in the store leaves a timer for up to two periods of ten seconds. */
 const settleMs = 30_000;
 /** Ten minutes, with 25% jitter. */
@@ -208,12 +199,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ...plan.acts.map(({ atMs }) => atMs),
     ...plan.messages.map(({ againMs = 0 }) => againMs),
   );
-  // A hung handler keeps a timer for `maxRunMs` and a lease. Version 0.3.0 keeps a pulled delivery
-  // for a minute after its extension.
-  const quietMinutes = () =>
-    seen.hung.length > 0
-      ? Math.max(maxRunMs, billedBy === 'connect' ? maxExtensionMs : 0) / minute + 2
-      : 3;
+  // A hung handler keeps a timer for `maxRunMs` and a lease.
+  const quietMinutes = () => (seen.hung.length > 0 ? maxRunMs / minute + 2 : 3);
   let standing = new Map<string, number>();
   await time.runUntil(startMs + plan.troubledMs);
   // Repeats happen only after a lease expires, so the run continues for some minutes after all work
@@ -224,7 +211,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   ) {
     await time.runUntil(time.nowMs() + minute);
     noteStandstills();
-    restartHung();
     // A process that was frozen may only just have finished its start.
     const wasFrozen = seen.machines.some(({ thaws }) =>
       thaws.some((atMs) => atMs > time.nowMs() - minute),
@@ -310,27 +296,18 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     const skewMs = plan.skewsMs[place] ?? 0;
     const host = startHost(name, skewMs);
     const { machine } = host;
-    const old =
-      plan.setup.hasFirstRelease && diceOf(`version of ${name}`).strikes('0.1.0', 0.5)
-        ? released('0.1.0')
-        : undefined;
     seen.machines.push(machine);
-    if (old) seen.released.push(machine);
     const isRelay = relays === 'all' || (relays === 'one' && place === 0);
-    const parts = {
+    const program = startProgram({
       host,
       services,
       setup: plan.setup,
       isRelay,
       handle: billingOn(world, host, place),
-    };
-    const program = old ? startReleasedProgram(parts, old) : startProgram(parts);
+    });
     programs[place] = program;
     seen.timersAtRest.set(machine, program.subscriberTimers + (isRelay ? relayTimers : 0));
-    tell(
-      () =>
-        `${name} begins${old ? ' with version 0.1.0' : ''}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`,
-    );
+    tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
   }
 
   function strike({ kind, place, forMs }: Omit<Disaster, 'atMs'>): void {
@@ -403,20 +380,5 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
           seen.listedAtMs,
         );
     }
-  }
-
-  function restartHung(): void {
-    for (const { stream, machine, beganAtMs } of seen.hung)
-      if (
-        stream !== undefined &&
-        (runsVersion030(machine) || seen.released.includes(machine)) &&
-        machine.isAlive() &&
-        sinceMs() >= Math.max(beganAtMs, plan.troubledMs) + restartAfterMs
-      )
-        strike({
-          kind: 'kill',
-          place: programs.findIndex((program) => program.machine === machine),
-          forMs: 0,
-        });
   }
 }

@@ -5,44 +5,27 @@ import { untilStarted } from '../../fakes/platform.ts';
 import type { Receiver } from '../../fakes/pubsub.ts';
 import { connectOn } from '../../toolkit/connect.ts';
 import { delayFunction, pushEndpoint, releaseApp } from '../../toolkit/functions.ts';
-import { currentLibrary } from '../../toolkit/library.ts';
 import { hostOf } from '../../toolkit/ports.ts';
 import { consumer, subscriptions } from '../../toolkit/settings.ts';
-import type { Plan } from './plan.ts';
 import type { World } from './run.ts';
 
 export interface App extends Placed {
   readonly release: Releaser['answer'];
 }
 
-/** A delay function before 0.6.0 forwards a cancellation, so those versions run no such function. */
-const allVersionsCancel = ({ release }: Plan): boolean =>
-  release === undefined || release === '0.6.0';
-
-/**
- * If the released version runs no delay function, an additional process always runs the current
- * code.
- */
-export const placesOf = (plan: Plan): number[] => [
-  ...plan.skewsMs.keys(),
-  ...(allVersionsCancel(plan) ? [] : [plan.skewsMs.length]),
-];
-
 /** Starts a delay function, a release service and a subscriber of the target topic on one machine. */
 export function startApp(world: World, place: number): App {
   const { plan, apps, broker, seen, tell } = world;
-  const name = `${'ABCD'[place]}${apps.filter((app) => app.place === place).length + 1}`;
-  const mayBeOld = plan.release !== undefined && place < plan.skewsMs.length;
-  const machine = world.startMachine(name, plan.skewsMs[place] ?? 0, mayBeOld);
+  const name = `${'ABC'[place]}${apps.filter((app) => app.place === place).length + 1}`;
+  const machine = world.startMachine(name, plan.skewsMs[place] ?? 0);
   const noted = (fields: object, text: string) =>
     tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
   const log: Log = { debug() {}, info() {}, warn: noted, error: noted };
   const host = hostOf(machine, world, log);
-  if (allVersionsCancel(plan) || machine.library === currentLibrary)
-    broker.attach(
-      subscriptions.delay,
-      watched(world, pushEndpoint(host, delayFunction(host, plan.setup))),
-    );
+  broker.attach(
+    subscriptions.delay,
+    watched(world, pushEndpoint(host, delayFunction(host, plan.setup))),
+  );
   const toolkit = connectOn(host, { relay: false });
   void untilStarted(host, 'subscribe', () =>
     toolkit.subscribe(
@@ -69,7 +52,6 @@ const watched = ({ seen, time }: World, { machine, receive }: Receiver): Receive
     const copy = seen.copies.find(({ messageId }) => messageId === message.messageId);
     if (!copy) throw new Error(`no publisher has sent message ${message.messageId}`);
     copy.arrivedAtMs = Math.min(copy.arrivedAtMs, time.nowMs());
-    copy.hasReachedOldVersion ||= machine.library !== currentLibrary;
     receive(message, (kind, reason) => {
       if (kind === 'ack') copy.ackedAtMs = Math.min(copy.ackedAtMs, time.nowMs());
       answer(kind, reason);

@@ -35,9 +35,7 @@ function effectOf(
   if (before.some(hasArrivedFirst)) return 'spares';
   if (after.length === 0) return 'ends an earlier copy';
   if (before.length > 0) return 'open';
-  if (after.length === since.length) return 'ends';
-  // Version 0.6.0 does not record the copies that it receives.
-  return copies.some((copy) => copy.hasReachedOldVersion) ? 'open' : 'ends as a repeat';
+  return after.length === since.length ? 'ends' : 'ends as a repeat';
 }
 
 /**

@@ -14,7 +14,6 @@ export interface Copy {
    */
   arrivedAtMs: number;
   ackedAtMs: number;
-  hasReachedOldVersion: boolean;
 }
 
 export interface Seen {

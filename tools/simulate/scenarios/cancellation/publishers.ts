@@ -68,7 +68,6 @@ export async function publish(world: World, item: Item): Promise<void> {
         dueAtMs: isMessage(name) ? dueAtMs : Number.POSITIVE_INFINITY,
         arrivedAtMs: Number.POSITIVE_INFINITY,
         ackedAtMs: Number.POSITIVE_INFINITY,
-        hasReachedOldVersion: false,
       });
     });
   }

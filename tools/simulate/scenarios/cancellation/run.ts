@@ -8,7 +8,7 @@ import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { projectId, subscriptions, topics } from '../../toolkit/settings.ts';
 import { minute, startMs } from '../basic/plan.ts';
-import { type App, placesOf, startApp } from './apps.ts';
+import { type App, startApp } from './apps.ts';
 import type { Outcome, Seen } from './outcome.ts';
 import type { Plan } from './plan.ts';
 import { publish } from './publishers.ts';
@@ -60,7 +60,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     isPush: false,
     ackDeadlineMs,
   });
-  for (const place of placesOf(plan)) apps.push(startApp(world, place));
+  for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
   const strike = strikesOn(stage, apps, (place) => startApp(world, place));
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));

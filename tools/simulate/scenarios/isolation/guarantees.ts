@@ -5,7 +5,6 @@ import {
   type SimulatedPromise,
   together,
 } from '../../checks/guarantee.ts';
-import { currentLibrary } from '../../toolkit/library.ts';
 import { checkCrashCosts } from './crash-costs.ts';
 import { checkHealthyWaits } from './healthy-waits.ts';
 import { meetsOutage, neverMs, runsOf, spanOf, waitsForOperator } from './history.ts';
@@ -14,16 +13,6 @@ import { checkKeptDeliveries } from './kept-deliveries.ts';
 import type { Outcome, Run } from './outcome.ts';
 import { type Item, slotsOf } from './plan.ts';
 import { checkUnseenDeadLetters } from './unseen-dead-letters.ts';
-
-type Check = SimulatedPromise<Outcome>['check'];
-
-/** Earlier versions do not give these guarantees. */
-const onCurrentCode =
-  (check: Check): Check =>
-  (outcome) =>
-    outcome.machines.every(({ library }) => library === currentLibrary)
-      ? check(outcome)
-      : together();
 
 function checkRetryOfStream(outcome: Outcome): Checked {
   const { items, setup, troubledMs } = outcome.plan;
@@ -83,31 +72,31 @@ function inOrder({ plan, runs, deadLetters }: Outcome): Checked {
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A healthy message starts within seconds beside slow, failing and crashing messages',
-    check: onCurrentCode(checkHealthyWaits),
+    check: checkHealthyWaits,
   },
   {
     row: 'A new worker starts work within 15 seconds while streams wait on another',
-    check: onCurrentCode(checkNewWorkers),
+    check: checkNewWorkers,
   },
   {
     row: 'A worker that has become idle takes over streams that wait on another',
-    check: onCurrentCode(checkRunningWorkers),
+    check: checkRunningWorkers,
   },
   {
     row: 'A failed stream gets its retry beside hanging retries',
-    check: onCurrentCode(checkRetryOfStream),
+    check: checkRetryOfStream,
   },
   {
     row: 'A message that no handler was given does not become a dead letter',
-    check: onCurrentCode(checkUnseenDeadLetters),
+    check: checkUnseenDeadLetters,
   },
   {
     row: 'A pull worker that can run without its database needs none to keep a message',
-    check: onCurrentCode(checkKeptDeliveries),
+    check: checkKeptDeliveries,
   },
   {
     row: 'Every crash costs a message at most the lease and five seconds',
-    check: onCurrentCode(checkCrashCosts),
+    check: checkCrashCosts,
   },
   {
     row: 'A backlog that has waited is handled once and in order',

@@ -6,6 +6,7 @@ import {
   type TroubledPlan,
   troublesOf,
 } from '../../engine/fault-plan.ts';
+import { earlierReleases } from '../../toolkit/released-versions.ts';
 import { minute } from '../basic/plan.ts';
 
 export const subscriptionName = 'crm';
@@ -286,10 +287,10 @@ function itemsOf(choices: Choices, { aim, acts: [first], busyAtMs, more }: Incid
   });
 }
 
-export function planOf(seed: number): Plan {
+export function planOf(seed: number, chosen?: (choices: Choices) => Incident): Plan {
   const { some, pick, isBelow, below } = choicesOf(seed, 'setup');
   const drawn = pick(outage, pause, purge, replay, replay, erasure);
-  const incident = (seed % 8 === 2 ? removal : seed % 16 === 5 ? backlog : drawn)(
+  const incident = (chosen ?? (seed % 8 === 2 ? removal : seed % 16 === 5 ? backlog : drawn))(
     choicesOf(seed, 'incident'),
   );
   const { aim, acts, downFromMs = 0, downUntilMs = 0, retainedFromMs = 0 } = incident;
@@ -330,4 +331,17 @@ export function planOf(seed: number): Plan {
         disasters.length > 0 && delivery === 'push' && seed % 4 === 0 ? 30 + below(60) : 0,
     },
   };
+}
+
+/** The workers of an earlier release leave their data, and are replaced before the first command. */
+export function upgradePlanOf(seed: number): Plan {
+  const { pick } = choicesOf(seed, 'upgrade');
+  const ofReplay = { incident: replay, untilMs: 149_000 };
+  const { incident, untilMs } = pick(
+    ofReplay,
+    ofReplay,
+    { incident: erasure, untilMs: 7 * minute },
+    { incident: backlog, untilMs: 10 * minute },
+  );
+  return { ...planOf(seed, incident), earlier: { release: pick(...earlierReleases), untilMs } };
 }

@@ -59,7 +59,8 @@ export function startConsumer(world: World, isLater: boolean) {
     hidesAttempts: true,
   });
   const machine = world.startMachine(isLater ? 'later' : 'retired', 0, false);
-  const { host, toolkit } = connectTo(world, machine, false);
+  const limit = { maxAttempts: isLater ? 20 : 2 };
+  const { host, toolkit } = connectTo(world, machine, false, () => ({ dedup: limit, fifo: limit }));
   const handle = async (message: Delivered) => {
     const [id, stream] = [message.text(), message.attributes[attribute.stream]];
     const seq = Number(message.attributes[attribute.sequence] ?? 0);
@@ -69,13 +70,13 @@ export function startConsumer(world: World, isLater: boolean) {
     else if (id.endsWith('2')) throw new Error('this message always fails');
     return undefined;
   };
-  const limits = { leaseMs, storeTimeoutMs, maxAttempts: isLater ? 20 : 2 };
+  const layer = { leaseMs, storeTimeoutMs };
   const started = untilStarted(host, 'subscribe', () =>
     toolkit.subscribe(path, handle, {
       consumer,
       topic: 'orders',
-      dedup: limits,
-      fifo: { ...limits, gapTimeoutMs, startAt: 1 },
+      dedup: layer,
+      fifo: { ...layer, gapTimeoutMs, startAt: 1 },
       pull: { maxExtensionMs },
     }),
   );

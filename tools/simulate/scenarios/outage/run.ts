@@ -1,6 +1,5 @@
 import { basename } from 'node:path';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
-import type { RetryRecord } from '../../../../src/shared/failures/retries/store.ts';
 import type { DirectivesRecord } from '../../../../src/shared/fifo/directives/decide.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage } from '../../engine/environment.ts';
@@ -9,7 +8,6 @@ import { strikesOn } from '../../engine/process-faults.ts';
 import { createQueue } from '../../fakes/cloud-tasks.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
-import { day } from '../retries/plan.ts';
 import { soleSubscription } from '../serverless/callers.ts';
 import { blockedIn, operate } from './operator.ts';
 import {
@@ -23,7 +21,7 @@ import {
 } from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
 import {
-  finishRollout,
+  replaceAllAt,
   type Service,
   startWorker,
   tick,
@@ -110,20 +108,6 @@ const leftIn = (world: World) => ({
     .filter(({ subscriptions }) => subscriptions?.some(({ replay }) => replay)).length,
 });
 
-/** Versions before 0.6.0 can leave the queue of an ordering key for a day (docs/reference/formats.md). */
-function hasStoppedQueue(world: World): boolean {
-  if (world.plan.release !== '0.4.0' && world.plan.release !== '0.5.0') return false;
-  const queues = Map.groupBy(world.all<RetryRecord>('ptk-retries'), ({ queue }) => queue);
-  return [...queues.values()].some((records) => records.every(({ isQueued }) => isQueued));
-}
-
-/** Version 0.4.0 breaks the guarantees of these incidents, so its workers only leave their data. */
-const upgradeAtMs: Partial<Record<Plan['setup']['aim'], number>> = {
-  replay: 149_000,
-  erasure: 7 * minute,
-  backlog: 10 * minute,
-};
-
 /** An incident hits one subscription, and an operator recovers from it while faults continue. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
@@ -131,8 +115,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => world.strike(one));
   for (const item of plan.items)
     if (!item.isByOperator) time.at(startMs + item.atMs, () => void publish(world, item));
-  const upgradeMs = plan.release && upgradeAtMs[plan.setup.aim];
-  if (upgradeMs) time.at(startMs + upgradeMs, () => finishRollout(world));
+  if (plan.earlier) replaceAllAt(world, startMs + plan.earlier.untilMs);
   let isOperating = true;
   void operate(world).then(() => (isOperating = false));
   const plannedMs = Math.max(
@@ -141,14 +124,12 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ...[...plan.items, ...plan.setup.acts].map(({ atMs }) => atMs),
   );
   const endMs = plannedMs + longestMinutes * minute;
-  let extraMs = 0;
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < endMs + extraMs; ) {
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < endMs; ) {
     await time.runUntil(time.nowMs() + minute);
     if (blockedIn(world) > 0) seen.blockedAtMs.push(sinceMs());
     tickIfNeeded(world);
     const isDone = !isOperating && Object.values(leftIn(world)).every((count) => count === 0);
     quiet = isDone && sinceMs() > plannedMs ? quiet + 1 : 0;
-    if (sinceMs() >= endMs && hasStoppedQueue(world)) extraMs = day;
   }
   return {
     ...seen,

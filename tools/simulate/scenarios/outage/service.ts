@@ -11,8 +11,7 @@ import type { Placed, Strike } from '../../engine/process-faults.ts';
 import type { Queue, Releaser } from '../../fakes/cloud-tasks.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import type { Broker } from '../../fakes/pubsub.ts';
-import { openOn } from '../../toolkit/connect.ts';
-import { currentLibrary } from '../../toolkit/library.ts';
+import { type Limits, openOn } from '../../toolkit/connect.ts';
 import { type Host, hostOf, type Services } from '../../toolkit/ports.ts';
 import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
 import { directReceiver, post } from '../serverless/callers.ts';
@@ -53,11 +52,17 @@ export interface Program {
   readonly options: Pick<SubscribeOptions, 'concurrency' | 'dedup' | 'fifo' | 'retry'> & {
     readonly transaction: boolean;
   };
+  readonly limits: Limits;
   handle(message: Delivered, context: HandlerContext): Promise<Verdict | undefined>;
 }
 
 /** Connects a worker, or the process of a command. */
-export function connectTo(service: Service, machine: Machine, relay: boolean) {
+export function connectTo(
+  service: Service,
+  machine: Machine,
+  relay: boolean,
+  limitsOf = (): Limits => ({}),
+) {
   const { documents, redis, queue, plan, tell, deadLetterTopic } = service;
   const noted = (fields: object, text: string) =>
     tell(() => `${machine.name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
@@ -67,7 +72,7 @@ export function connectTo(service: Service, machine: Machine, relay: boolean) {
     plan.setup.delivery === 'push' ? { K_SERVICE: 'shop', TASK_QUEUES: queueName } : {};
   return {
     host,
-    ...openOn(host, { relay, ...(deadLetterTopic && { deadLetterTopic }) }, variables),
+    ...openOn(host, { relay, limitsOf, ...(deadLetterTopic && { deadLetterTopic }) }, variables),
   };
 }
 
@@ -84,8 +89,8 @@ export function startWorker(
   const machine = service.startMachine(name, skewMs);
   seen.machines.push(machine);
   tell(() => `${name} begins${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
-  const { host, toolkit } = connectTo(service, machine, true);
-  const program = programOf(host);
+  const { host, toolkit } = connectTo(service, machine, true, () => program.limits);
+  const program: Program = programOf(host);
   const path = subscriptionPath(subscriptionName);
   const options = { topic: 'orders', ...program.options };
   let isClosing = false;
@@ -141,18 +146,21 @@ export function tick(service: Service): void {
 }
 
 /** After this time the platform kills a worker that has not shut down, such as a frozen worker. */
-export const gracePeriodMs = 30_000;
+const gracePeriodMs = 30_000;
 
-/** Replaces the workers of an earlier release. */
-export function finishRollout({ rollout, workers, strike, time, tell }: Service): void {
-  rollout.isFinished = true;
-  for (const { machine, place } of workers) {
-    if (machine.library === currentLibrary) continue;
-    strike({ kind: 'restart', place, forMs: 0 }, machine);
-    time.at(time.nowMs() + gracePeriodMs, () => {
-      if (!machine.isAlive()) return;
+/** Stops all workers before `atMs`, and starts their replacements at that time. */
+export function replaceAllAt({ workers, strike, time, tell }: Service, atMs: number): void {
+  time.at(atMs - gracePeriodMs, () => {
+    for (const { machine, place } of workers)
+      strike({ kind: 'restart', place, forMs: gracePeriodMs }, machine);
+  });
+  time.at(atMs - 1, () => {
+    for (const { machine, place } of workers) {
+      // A worker that has started in the meantime is still open, and has no replacement yet.
+      strike({ kind: 'kill', place, forMs: 1 }, machine);
+      if (!machine.isAlive()) continue;
       tell(() => `${machine.name} is killed`);
       machine.kill();
-    });
-  }
+    }
+  });
 }

@@ -83,8 +83,9 @@ export function programOf(world: World, host: Host, place: number): Program {
       transaction,
       concurrency,
       dedup: { leaseMs, storeTimeoutMs },
-      fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison, maxAttempts },
+      fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison },
     },
+    limits: { fifo: { maxAttempts } },
   };
 }
 

@@ -1,14 +1,12 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { currentLibrary } from '../../toolkit/library.ts';
 import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
 import {
   about,
   acceptedConflicts,
   type Commit,
   covers,
-  lettersAt,
   type Outcome,
   type Replay,
 } from './outcome.ts';
@@ -47,18 +45,6 @@ const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
   !plan.setup.transaction && !isCalm(plan) && mayRepeat(commit, plan);
 
 /**
- * Up to 0.6.0, a worker leaves the dead letter of a replayed message open, and runs its retry
- * (docs/reference/formats.md#compatibility).
- */
-export const isByEarlierVersion = ({ machine }: Commit): boolean =>
-  machine.library !== currentLibrary;
-
-/** Up to 0.6.0, a worker "also runs a retry that a replay is about to repeat" (same table). */
-const isRetryByEarlierVersion = (outcome: Outcome, commit: Commit): boolean =>
-  isByEarlierVersion(commit) &&
-  about(lettersAt(outcome, commit.beganAtMs), commit.id).some(({ state }) => state === 'retrying');
-
-/**
  * A second commit of a message needs a replay between the starts of the two runs, and each replay
  * allows only one further commit.
  */
@@ -67,14 +53,11 @@ export const commitsOncePerReplay = (outcome: Outcome): Checked =>
     const commits = about(outcome.effects, item.id).toSorted((a, b) => a.beganAtMs - b.beganAtMs);
     const permits = [...replayPermits(outcome, item), ...conflictPermits(outcome, item)];
     for (const [before, after] of pairsOf(commits)) {
-      if (mayBeRepeated(outcome, before) || isByEarlierVersion(after)) continue;
+      if (mayBeRepeated(outcome, before)) continue;
       // A worker that cannot read the database keeps its last copy of the directives (protocol.md 11.1).
       const index = permits.findIndex(
         ({ fromMs, untilMs }) =>
-          fromMs <= after.beganAtMs &&
-          (before.claimedAtMs <= untilMs ||
-            wasCutOff(before) ||
-            isRetryByEarlierVersion(outcome, before)),
+          fromMs <= after.beganAtMs && (before.claimedAtMs <= untilMs || wasCutOff(before)),
       );
       if (index < 0)
         return `${item.id} committed in runs from ${before.beganAtMs} and ${after.beganAtMs} ms, with no replay of its own between them`;

@@ -82,7 +82,7 @@ export interface Plan extends TroubledPlan {
 }
 
 const badAtMs = 30_000;
-export const fixedAtMs = 6 * minute;
+const fixedAtMs = 6 * minute;
 
 function itemsOf({ some, pick, below, isBelow }: Choices): Item[] {
   const kindOfFlaws = pick<Flaw['kind'] | undefined>('throws', 'schema', undefined, undefined);

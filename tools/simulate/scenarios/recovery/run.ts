@@ -12,14 +12,7 @@ import { createBroker, type Published } from '../../fakes/pubsub.ts';
 import { projectId, topics } from '../../toolkit/settings.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { subscriptionName } from '../outage/plan.ts';
-import {
-  finishRollout,
-  type Service,
-  startWorker,
-  tick,
-  type Worker,
-  wakeUpsTo,
-} from '../outage/service.ts';
+import { type Service, startWorker, tick, type Worker, wakeUpsTo } from '../outage/service.ts';
 import { soleSubscription } from '../serverless/callers.ts';
 import { followAdvice } from './advised-operator.ts';
 import { watchDatabase } from './database-history.ts';
@@ -31,7 +24,7 @@ import {
   type Publication,
   type Seen,
 } from './outcome.ts';
-import { fixedAtMs, type Item, type Plan, type Version } from './plan.ts';
+import type { Item, Plan, Version } from './plan.ts';
 import { operateAtRandom } from './random-operator.ts';
 import { type Finding, look, observerOf, readFindings, textOf } from './views.ts';
 import { deploy, programOf, publish } from './workers.ts';
@@ -140,7 +133,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const one of plan.disasters) at(one.atMs, () => world.strike(one));
   for (const one of plan.setup.deployments) at(one.atMs, () => deploy(world, one));
   for (const item of plan.items) at(item.atMs, () => publish(world, item));
-  if (plan.release) at(fixedAtMs, () => finishRollout(world));
   let busyOperators = 0;
   const operate = (work: Promise<unknown>) => {
     busyOperators += 1;

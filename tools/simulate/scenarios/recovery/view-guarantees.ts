@@ -2,7 +2,7 @@ import { type Checked, each, together } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { startMs } from '../basic/plan.ts';
 import { wasTroubled } from '../retries/outcome.ts';
-import { isByEarlierVersion, knownAtMs } from './commits.ts';
+import { knownAtMs } from './commits.ts';
 import {
   about,
   type Commit,
@@ -61,7 +61,6 @@ function mayStayListed(
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
-      isByEarlierVersion(commit) ||
       (reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs)) ||
       isAround(commit.atMs, commit.machine) ||
       changes.some(({ atMs }) => outcome.machines.some((machine) => isAround(atMs, machine))),

@@ -63,11 +63,8 @@ function handlerOf(world: World, { machine, firestore }: Host, place: number): P
 
 export function programOf(world: World, host: Host, place: number): Program {
   const { transaction, onPoison, attempts, backOffMs, leaseMs } = world.plan.setup;
-  const layer = {
-    leaseMs,
-    storeTimeoutMs: leaseMs / 10,
-    ...(backOffMs === undefined && { maxAttempts: attempts }),
-  };
+  const layer = { leaseMs, storeTimeoutMs: leaseMs / 10 };
+  const limit = { maxAttempts: attempts };
   const options = {
     transaction,
     schema: schemaOf(world, host.machine),
@@ -75,7 +72,8 @@ export function programOf(world: World, host: Host, place: number): Program {
     fifo: { ...layer, gapTimeoutMs, onPoison },
     ...(backOffMs !== undefined && { retry: { attempts, minMs: backOffMs, maxMs: backOffMs } }),
   };
-  return { handle: handlerOf(world, host, place), options };
+  const limits = backOffMs === undefined ? { dedup: limit, fifo: limit } : {};
+  return { handle: handlerOf(world, host, place), options, limits };
 }
 
 /** While no worker runs, the platform rejects each push, which uses a delivery attempt. */

@@ -1,14 +1,13 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import type { Log } from '../../../../src/shared/core/ports.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
-import type { Machine } from '../../engine/machine.ts';
 import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
-import { connectOn } from '../../toolkit/connect.ts';
+import { connectOn, type Limits } from '../../toolkit/connect.ts';
 import { hostOf } from '../../toolkit/ports.ts';
 import { gapTimeoutMs, maxExtensionMs } from '../../toolkit/settings.ts';
 import { subscriptionPath } from '../teams/names.ts';
-import { handlerOf, timeoutOf } from './handler.ts';
+import { handlerOf } from './handler.ts';
 import { watchParkings } from './parking-faults.ts';
 import type { Setup, Subscriber } from './plan.ts';
 import type { World } from './run.ts';
@@ -20,13 +19,8 @@ export type App = Placed & {
 };
 
 /** The options that `subscribe` and `receive` share. */
-export function optionsOf(
-  { leaseMs, storeTimeoutMs }: Setup,
-  subscriber: Subscriber,
-  machine: Machine,
-) {
-  const { transaction, retry, batch, concurrency, perSecond } = subscriber;
-  const timeout = timeoutOf(subscriber, machine);
+export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscriber) {
+  const { transaction, retry, batch, concurrency, perSecond, timeout } = subscriber;
   return {
     topic: 'orders',
     transaction,
@@ -35,13 +29,14 @@ export function optionsOf(
     batch,
     ...(perSecond && { rate: { perSecond } }),
     ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
-    dedup: {
-      leaseMs,
-      storeTimeoutMs,
-      ...(timeout?.option === 'maxRunMs' && { maxRunMs: timeout.ms }),
-    },
+    dedup: { leaseMs, storeTimeoutMs },
     fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison: 'deadLetter' },
   };
+}
+
+export function limitsIn({ subscribers }: Setup, path: string): Limits {
+  const { timeout } = subscribers.find(({ name }) => subscriptionPath(name) === path) ?? {};
+  return timeout?.option === 'maxRunMs' ? { dedup: { maxRunMs: timeout.ms } } : {};
 }
 
 /** A process that publishes, relays, and subscribes to every subscription. */
@@ -65,7 +60,13 @@ export function startApp(world: World, place: number): App {
   );
   const toolkit = connectOn(
     host,
-    { store, relay: true, numbering: isCompact ? 'compact' : 'outbox', deadLetterTopic: 'dead' },
+    {
+      store,
+      relay: true,
+      numbering: isCompact ? 'compact' : 'outbox',
+      deadLetterTopic: 'dead',
+      limitsOf: (path) => limitsIn(plan.setup, path),
+    },
     {},
   );
 
@@ -76,7 +77,7 @@ export function startApp(world: World, place: number): App {
     const handle = handlerOf(world, host, place, subscriber);
     // The same handler serves every overload, so no single overload fits these options.
     const options = {
-      ...optionsOf(plan.setup, subscriber, machine),
+      ...optionsOf(plan.setup, subscriber),
       pull: { maxExtensionMs },
     } as never;
     void untilStarted(host, 'subscribe', async () => {

@@ -1,6 +1,5 @@
 import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { hazardPromises } from './handler-fault-guarantees.ts';
 import {
   type Delivery,
@@ -148,22 +147,18 @@ export const batchPromises: readonly SimulatedPromise<Outcome>[] = [
 export const closePromise: SimulatedPromise<Outcome> = {
   row: 'After `close()` a process pulls nothing and runs no handler',
   check: ({ closing, runs }) =>
-    each(
-      // Version 0.3.0 continues with the messages that it has received or read.
-      closing.filter(({ machine }) => !runsVersion030(machine)),
-      ({ machine, atMs }) => {
-        const late = runs.filter((run) => run.machine === machine && run.beganAtMs > atMs);
-        // `close` starts the batch that was being collected.
-        const run = late.find(
-          ({ subscriber, call }) =>
-            !subscriber.batch || call !== late.find((one) => one.subscriber === subscriber)?.call,
-        );
-        return (
-          run !== undefined &&
-          `${nameOf(run)} began ${run.beganAtMs - atMs} ms after ${machine.name} had called close`
-        );
-      },
-    ),
+    each(closing, ({ machine, atMs }) => {
+      const late = runs.filter((run) => run.machine === machine && run.beganAtMs > atMs);
+      // `close` starts the batch that was being collected.
+      const run = late.find(
+        ({ subscriber, call }) =>
+          !subscriber.batch || call !== late.find((one) => one.subscriber === subscriber)?.call,
+      );
+      return (
+        run !== undefined &&
+        `${nameOf(run)} began ${run.beganAtMs - atMs} ms after ${machine.name} had called close`
+      );
+    }),
 };
 
 const controlPromises: readonly SimulatedPromise<Outcome>[] = [

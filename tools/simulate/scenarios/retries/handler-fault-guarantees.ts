@@ -1,7 +1,6 @@
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { startMs } from '../basic/plan.ts';
 import { mostCrashes } from './handler.ts';
 import {
@@ -17,12 +16,9 @@ import {
 /** The crashes that make a message a suspect may count no attempt. */
 const uncountedCrashes = 2;
 
-/** Version 0.3.0 isolates no suspects, and does not count every crash. */
-const isWithoutVersion030 = ({ machines }: Outcome): boolean => !machines.some(runsVersion030);
-
 /** Nothing stops a process or fails a call, except the message that crashes. */
 const hasOnlyCrashes = (outcome: Outcome): boolean =>
-  isWithoutVersion030(outcome) && isCalm({ ...outcome.plan, hasCrashes: false });
+  isCalm({ ...outcome.plan, hasCrashes: false });
 
 /** Until this time, only the message that crashes has stopped a process, and no call has failed. */
 const hadOnlyCrashes = ({ machines, crashes }: Outcome, untilMs: number): boolean =>
@@ -116,7 +112,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'A message that crashes its process is no longer retried',
     check: (outcome) =>
-      each(isWithoutVersion030(outcome) ? byDelivery(outcome.crashes) : [], (crashes) => {
+      each(byDelivery(outcome.crashes), (crashes) => {
         const { 0: run, length } = crashes;
         // The cursor blames a crash in a batch on the first message of the stream.
         const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
@@ -129,7 +125,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Only a message that crashed alone is given up',
     check(outcome) {
-      if (!isWithoutVersion030(outcome) || outcome.crashes.length === 0) return together();
+      if (outcome.crashes.length === 0) return together();
       const isUndisturbed = (atMs: number) =>
         hasOnlyCrashes(outcome) || hadOnlyCrashes(outcome, atMs);
       const suspects = suspectsIn(outcome).filter(({ beganAtMs }) => isUndisturbed(beganAtMs));
@@ -148,7 +144,7 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
       each(
         outcome.runs.filter(
           ({ subscriber, end = 'crashed' }) =>
-            subscriber.retry?.attempts === 1 && end === 'crashed' && isWithoutVersion030(outcome),
+            subscriber.retry?.attempts === 1 && end === 'crashed',
         ),
         (run) =>
           outcome.runs.findLast(isOf(run)) !== run &&

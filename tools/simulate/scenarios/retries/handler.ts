@@ -5,9 +5,7 @@ import type { Verdict } from '../../../../src/shared/core/delivery.ts';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import { effectsCollection } from '../../checks/exactly-once.ts';
-import type { Machine } from '../../engine/machine.ts';
 import { handlerStops } from '../../engine/process-faults.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import type { Host } from '../../toolkit/ports.ts';
 import { startMs } from '../basic/plan.ts';
 import { isOf, type Run } from './outcome.ts';
@@ -34,10 +32,6 @@ type End = {
  */
 export const mostCrashes = 16;
 
-/** Version 0.3.0 has no timeout, so its handlers fail instead of hanging. */
-export const timeoutOf = ({ timeout }: Subscriber, machine: Machine) =>
-  !runsVersion030(machine) ? timeout : undefined;
-
 const never = () => new Promise<never>(() => {});
 
 /**
@@ -53,7 +47,7 @@ export function handlerOf(
 ) {
   const { plan, seen, stepsDone, sinceMs, isTroubled, tell } = world;
   const { clock } = machine.system;
-  const timeoutMs = timeoutOf(subscriber, machine)?.ms;
+  const timeoutMs = subscriber.timeout?.ms;
   /** `maxRunMs` aborts the signal, and accepts a result for one more lease. */
   const graceMs = subscriber.timeout?.option === 'maxRunMs' ? plan.setup.leaseMs : 0;
   const dice = world.diceOf(`handler of ${subscriber.name} in ${machine.name}`);
@@ -180,8 +174,7 @@ export function handlerOf(
       return crash(call);
     }
     if (!step.repeats && call.length === 1) stepsDone.push(run);
-    // Version 0.3.0 repeats a rejected commit without a back-off.
-    if (step.kind === 'badWrite' && given.transaction && !runsVersion030(machine)) {
+    if (step.kind === 'badWrite' && given.transaction) {
       given.transaction.update(firestore.doc('missing/document'), { id: run.id });
       run.hasBadWrite = true;
       finish(call, { end: groupOf(run).length > 1 ? 'split' : failureOf(call) });

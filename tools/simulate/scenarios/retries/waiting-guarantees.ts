@@ -2,8 +2,7 @@ import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.t
 import { mishapsIn } from '../../checks/attempts.ts';
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
-import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
+import { isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import {
   type Delivery,
@@ -32,23 +31,8 @@ export const followedIn = (
     }),
   );
 
-/**
- * Whether the process was frozen between the transaction's read and the call of the handler, so
- * that the run acts on stale data.
- */
-const beganAtThaw = ({ machine, beganAtMs }: Run): boolean =>
-  machine.thaws.includes(startMs + beganAtMs);
-
-/** Version 0.3.0 runs a transaction without a lease on its key. */
-const hasUnleasedRun = ({ runs }: Outcome, delivery: Delivery): boolean =>
-  delivery.subscriber.transaction &&
-  runs.filter(isOf(delivery)).some(({ machine }) => runsVersion030(machine));
-
-/**
- * Whether the next run may not know how this run ended: the process had a fault, or, with 0.3.0, a
- * duplicate's transaction was open at the same time.
- */
-function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
+/** Whether the next run may not know how this run ended, because the process had a fault. */
+function mayBeUnrecorded(run: Run): boolean {
   const { machine, beganAtMs, endedAtMs = 0 } = run;
   // A stream commits only once its prefetch has ended, which may have been slow before the run.
   const prefetchEndsMs = machine.badCalls.flatMap(({ what, atMs, arrivesAtMs }) =>
@@ -56,18 +40,7 @@ function mayBeUnrecorded(outcome: Outcome, run: Run, next: Run): boolean {
       ? arrivesAtMs - startMs
       : [],
   );
-  if (wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs))
-    return true;
-  if (!hasUnleasedRun(outcome, run)) return false;
-  // The next run's transaction was open before the freeze, and cannot commit.
-  if (beganAtThaw(next)) return true;
-  const isBeside = (other: Run) =>
-    other !== run &&
-    (other.transactionAtMs ?? other.beganAtMs) <= endedAtMs + recordedMs &&
-    (other.endedAtMs ?? beganAtMs) + recordedMs >= beganAtMs;
-  return (
-    next.stream === undefined && (outcome.runs.filter(isOf(run)).some(isBeside) || beganAtThaw(run))
-  );
+  return wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs);
 }
 
 /** Whether the process may have received the message before it could read the subscription. */
@@ -119,18 +92,6 @@ const failuresOf = (
     ).length;
 
 /**
- * Version 0.3.0 does not renew the claim of a transaction, so a duplicate mistakes a long run for a
- * crash.
- */
-const outlivedIn = ({ plan, runs }: Outcome): Run[] =>
-  runs.filter(
-    ({ machine, subscriber, beganAtMs, endedAtMs = 0 }) =>
-      runsVersion030(machine) &&
-      subscriber.transaction &&
-      endedAtMs - beganAtMs + recordedMs > plan.setup.leaseMs,
-  );
-
-/**
  * Whether no fault can add or lose an attempt. `close` may interrupt a handler, which may or may
  * not count.
  */
@@ -159,11 +120,7 @@ export function faultOfLetter(
   const mishaps = countsExactly(outcome)
     ? 0
     : mishapsIn(outcome.machines, publishedAtMs, letter.atMs);
-  if (
-    letter.reason === 'attempts' &&
-    failures + mishaps + outlivedIn(outcome).filter(isOf(delivery)).length >= limitOf(delivery)
-  )
-    return false;
+  if (letter.reason === 'attempts' && failures + mishaps >= limitOf(delivery)) return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
 
@@ -174,19 +131,15 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       together(
         each(
-          followedIn(outcome, 'waits').filter(
-            ({ run, next }) => !mayBeUnrecorded(outcome, run, next),
-          ),
+          followedIn(outcome, 'waits').filter(({ run }) => !mayBeUnrecorded(run)),
           ({ run: { untilMs = 0 }, next }) =>
             next.beganAtMs < untilMs &&
             `${nameOf(next)} ran ${untilMs - next.beganAtMs} ms before its retry was due`,
         ),
         each(
           followedIn(outcome, 'failed').filter(
-            ({ run, next }) =>
-              leastBackOffMs(run) > 0 &&
-              !letterOf(outcome, run) &&
-              !mayBeUnrecorded(outcome, run, next),
+            ({ run }) =>
+              leastBackOffMs(run) > 0 && !letterOf(outcome, run) && !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);
@@ -212,10 +165,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
           const lateMs = next.beganAtMs - (run.untilMs ?? 0);
           // In a batch, another message of its stream or another call may have asked for a longer
           // wait.
-          const isOwn =
-            run.call.length === 1 &&
-            !mayBeUnrecorded(outcome, run, next) &&
-            !letterOf(outcome, run);
+          const isOwn = run.call.length === 1 && !mayBeUnrecorded(run) && !letterOf(outcome, run);
           return (
             isOwn &&
             lateMs > allowedDelayMs(outcome, run, next) + (outcome.wakeDelayMs?.(run) ?? 0) &&
@@ -234,37 +184,21 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
       together(
         each(deliveriesIn(outcome), (delivery) => faultOfLetter(outcome, delivery)),
         each(
-          // Version 0.3.0 repeats the last attempt while its dead letter cannot be published.
           followedIn(outcome, 'failed').filter(
-            ({ run }) =>
-              run.stream &&
-              run.attempt === run.subscriber.retry?.attempts &&
-              !runsVersion030(run.machine),
+            ({ run }) => run.stream && run.attempt === run.subscriber.retry?.attempts,
           ),
-          ({ run, next }) =>
-            !mayBeUnrecorded(outcome, run, next) &&
-            `${nameOf(run)} ran again after its last attempt`,
+          ({ run }) => !mayBeUnrecorded(run) && `${nameOf(run)} ran again after its last attempt`,
         ),
         each(outcome.runs, (run) => {
           const { attempt, subscriber, beganAtMs } = run;
           if (attempt > (subscriber.retry?.attempts ?? attempt))
             return `${nameOf(run)} had attempt ${attempt}`;
-          const hasCopies =
-            !hasNoCopies(outcome.plan) ||
-            outcome.published.filter((id) => id === run.id).length > 1;
-          const isBeside =
-            hasCopies &&
-            hasUnleasedRun(outcome, run) &&
-            !subscriber.retry &&
-            run.stream === undefined;
           if (
             !countsExactly(outcome) ||
-            isBeside ||
             run.call.length > 1 ||
             finishedAtMs(outcome, run) < beganAtMs
           )
             return false;
-          if (hasCopies && outlivedIn(outcome).some(isOf(run))) return false;
           const failures = failuresOf(outcome, run, beganAtMs - 1);
           return (
             attempt !== failures + 1 &&

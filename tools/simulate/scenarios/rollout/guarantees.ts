@@ -7,12 +7,8 @@ import type { Plan } from '../retries/plan.ts';
 /** Shorter than the hold of an early message, a lease, a back-off and the interval of sweeps. */
 const maxStallMs = 3_000;
 
-/** Version 0.3.0 nacks its messages when it closes. */
 export const hasOnlyRestarts = (plan: Plan): boolean =>
-  plan.release !== '0.3.0' &&
-  hasNoCopies(plan) &&
-  plan.broker.detour === 0 &&
-  plan.handler.slow === 0;
+  hasNoCopies(plan) && plan.broker.detour === 0 && plan.handler.slow === 0;
 
 /** How long a message waited after it was in the topic and its predecessor was done. */
 function stallMsOf({ runs, effects, publishedAtMs }: Outcome, run: Run): number {

@@ -1,4 +1,3 @@
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { type Outcome, type Parking, parkingFaults } from '../retries/outcome.ts';
 import { hasOnlyRestarts } from './guarantees.ts';
 
@@ -14,13 +13,10 @@ const closedAtMs = ({ machine }: Parking, { closing }: Outcome): number =>
   closing.find((one) => one.machine === machine)?.atMs ?? Number.POSITIVE_INFINITY;
 
 export const isOnClose: Condition = (parking, outcome) =>
-  !runsVersion030(parking.machine) &&
-  parking.reason === 'busy' &&
-  parking.atMs > closedAtMs(parking, outcome);
+  parking.reason === 'busy' && parking.atMs > closedAtMs(parking, outcome);
 
 /** With a free slot, only a worker that has seen other workers parks a message this soon. */
 export const isAtOnce: Condition = (parking, outcome) =>
-  !runsVersion030(parking.machine) &&
   parking.reason === 'early' &&
   outcome.plan.setup.subscribers.every(({ concurrency }) => concurrency === undefined) &&
   parking.atMs < closedAtMs(parking, outcome) &&

@@ -34,7 +34,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
       : plan.broker.detour > 0 && beganAtMs < plan.troubledMs
         ? lateTaskMs
         : 0;
-  // A dead letter is stored before it is published to its topic, but 0.3.0 may only publish it.
+  // A dead letter is stored before it is published to its topic.
   const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters].toSorted(
     (a, b) => a.atMs - b.atMs,
   );

@@ -5,7 +5,7 @@ import { untilStarted } from '../../fakes/platform.ts';
 import { connectOn } from '../../toolkit/connect.ts';
 import { type Host, hostOf } from '../../toolkit/ports.ts';
 import { queue as queueName } from '../../toolkit/settings.ts';
-import { optionsOf } from '../retries/apps.ts';
+import { limitsIn, optionsOf } from '../retries/apps.ts';
 import { handlerOf } from '../retries/handler.ts';
 import { isOf, type Run } from '../retries/outcome.ts';
 import { watchParkings } from '../retries/parking-faults.ts';
@@ -63,6 +63,7 @@ export function startInstance(world: World, place: number): Instance {
     relay: true,
     numbering: isCompact ? 'compact' : 'outbox',
     deadLetterTopic: 'dead',
+    limitsOf: (path: string) => limitsIn(plan.setup, path),
   } as const;
   const toolkit = connectOn(host, options, {
     K_SERVICE: 'shop',
@@ -90,7 +91,7 @@ export function startInstance(world: World, place: number): Instance {
     const endpoint = form === 'event' && hasWakeUps && { endpoint: endpointOf(subscriber.name) };
     // The same handler serves every overload, so no single overload fits these options.
     const given = {
-      ...optionsOf(plan.setup, subscriber, machine),
+      ...optionsOf(plan.setup, subscriber),
       token: 'platform',
       ...endpoint,
     } as never;

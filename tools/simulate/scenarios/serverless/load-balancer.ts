@@ -1,7 +1,6 @@
 import { isCalm } from '../../engine/fault-plan.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Strike } from '../../engine/process-faults.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { minute } from '../basic/plan.ts';
 import { type Instance, type Program, startInstance } from './instance.ts';
 import type { Purpose, Seen } from './outcome.ts';
@@ -19,8 +18,6 @@ export type Front = {
   /** Rejects if the instance dies, or does not answer in time. */
   request<T>(purpose: Purpose, work: (program: Program) => Promise<T>): Promise<T>;
   readonly strike: Strike;
-  /** Routes all requests to the current version, and resolves once the old instances have ended. */
-  finishRollout(): Promise<void>;
 };
 
 /** The requests for which an instance has CPU, and the timer that ends an idle instance. */
@@ -32,7 +29,7 @@ const requestTimeoutMs = 5 * minute;
 const scaleOut = 0.2;
 
 export function createFront(world: World): Front {
-  const { plan, seen, instances, rollout, time, sinceMs, isTroubled, tell } = world;
+  const { plan, seen, instances, time, sinceMs, isTroubled, tell } = world;
   const { idleMs, keepsCpu, endsAtDeadline, leaseMs: ackDeadlineMs } = plan.setup;
   const dice = world.diceOf('front end');
   const loads = new Map<Instance, Load>();
@@ -110,19 +107,9 @@ export function createFront(world: World): Front {
   return {
     machine: world.startMachine('front', 0),
     strike,
-    async finishRollout() {
-      rollout.isFinished = true;
-      const old = instances.filter(({ machine }) => runsVersion030(machine));
-      while (old.some(({ machine }) => machine.isAlive())) {
-        for (const one of old) if (one.isOpen() && !loads.get(one)?.requests.size) one.terminate();
-        await time.pause(1_000);
-      }
-    },
     request: (purpose, work) =>
       new Promise((resolve, reject) => {
-        const open = running().filter(
-          ({ machine }) => !rollout.isFinished || !runsVersion030(machine),
-        );
+        const open = running();
         const [instance, load] = route(open);
         const request: Seen['requests'][number] = {
           ...purpose,

@@ -21,8 +21,6 @@ export function retryDeadLetters(world: World, front: Front): void {
     const letter = { id, subscription, reason, atMs: sinceMs() };
     asking.add(letterId);
     await time.pause(1_000 + dice.below(minute));
-    // With keys in Redis, 0.3.0 rejects the request, and acks its wake-up without running the retry.
-    if (plan.release === '0.3.0' && plan.setup.store === 'redis') await front.finishRollout();
     const subscriber = plan.setup.subscribers.find(({ name }) => name === subscription);
     if (subscriber && !seen.repaired.some(isOf({ id, subscriber }))) {
       seen.repaired.push({ id, subscriber, letter, atMs: sinceMs() });

@@ -43,7 +43,7 @@ export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {
   readonly crashes: { readonly collections: readonly string[]; readonly chance: number };
   /** The probability that a call to Cloud Tasks or Pub/Sub fails while the database works. */
   readonly failures: { readonly tasks: number; readonly pubsub: number };
-  /** Stream timers vanish, as when 0.3.0 deletes one and dies. Only a sweep then ends the wait. */
+  /** Stream timers vanish, as when a process deletes one and dies. Only a sweep then ends the wait. */
   readonly losesTimers: boolean;
 };
 

@@ -1,7 +1,11 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import type { Delivered } from '../../../../src/runtime/context/message.ts';
-import { attribute, fullTopicName } from '../../../../src/shared/core/message.ts';
+import {
+  attribute,
+  fullTopicName,
+  type OutgoingMessage,
+} from '../../../../src/shared/core/message.ts';
 import type { Log, Publisher } from '../../../../src/shared/core/ports.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import { effectsCollection } from '../../checks/exactly-once.ts';
@@ -13,7 +17,7 @@ import { hostOf } from '../../toolkit/ports.ts';
 import { gapTimeoutMs, maxExtensionMs, projectId } from '../../toolkit/settings.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { bodyOf, type Database } from './databases.ts';
-import { retentionDays, type ServiceName, type Subscriber } from './plan.ts';
+import { retentionDays, type ServiceName, type Setup, type Subscriber } from './plan.ts';
 import type { World } from './run.ts';
 
 /** A worker of one service. */
@@ -40,6 +44,12 @@ export function createSubscription(world: World, { name, topic }: Subscriber): b
   return true;
 }
 
+function asStored({ unsourcedUpTo }: Setup, message: OutgoingMessage): OutgoingMessage {
+  const { [attribute.source]: _, ...attributes } = message.attributes;
+  const hasNoSource = Number(attributes[attribute.sequence]) <= unsourcedUpTo;
+  return hasNoSource ? { ...message, attributes } : message;
+}
+
 /** Rejects the messages that must stay in the outbox, and records the others. */
 const publisherOf = (world: World, service: ServiceName, machine: Machine): Publisher => ({
   async publish(topic, messages) {
@@ -47,7 +57,10 @@ const publisherOf = (world: World, service: ServiceName, machine: Machine): Publ
     if (messages.some((one) => sinceMs() < (items.get(bodyOf(one) ?? '')?.unpublishedUntilMs ?? 0)))
       throw new machine.library.ToolkitError('SERVICE_UNAVAILABLE', 'no answer');
     const from = broker.log.length;
-    const published = broker.publisher.publish(fullTopicName(topic, projectId), messages);
+    const published = broker.publisher.publish(
+      fullTopicName(topic, projectId),
+      messages.map((message) => asStored(world.plan.setup, message)),
+    );
     for (const { outgoing, takenBy } of broker.log.slice(from)) {
       const { attributes } = outgoing;
       const isTombstone = attribute.tombstone in attributes;
@@ -127,14 +140,14 @@ function handlerOf(world: World, app: App, subscriber: Subscriber) {
 async function subscribe(world: World, app: App, subscriber: Subscriber): Promise<void> {
   if (!app.isOpen()) return;
   const { name, topic, transaction, isBatched } = subscriber;
-  const { leaseMs, storeTimeoutMs, maxAttempts } = world.plan.setup;
+  const { leaseMs, storeTimeoutMs } = world.plan.setup;
   const handle = handlerOf(world, app, subscriber);
   const options = {
     topic,
     consumer: name,
     transaction,
     dedup: { leaseMs, storeTimeoutMs },
-    fifo: { leaseMs, storeTimeoutMs, maxAttempts, gapTimeoutMs },
+    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs },
     pull: { maxExtensionMs },
   };
   const path = subscriptionPath(name);
@@ -149,15 +162,12 @@ async function subscribe(world: World, app: App, subscriber: Subscriber): Promis
 
 export function startApp(world: World, place: number): App {
   const { plan, seen, apps, broker, queue, redis, sinceMs, tell } = world;
-  const { places, subscribers, old, idle } = plan.setup;
+  const { places, subscribers, idle, maxAttempts } = plan.setup;
   const service = places[place] ?? 'billing';
   const name = `${service}-${'ABCD'[place]}${apps.filter((app) => app.place === place).length + 1}`;
   const skewMs = plan.skewsMs[place] ?? 0;
-  const mayBeOld =
-    (world.plan.release ?? '0.3.0') !== '0.3.0' || (old.includes(service) && world.isTroubled());
-  const machine = world.startMachine(name, skewMs, mayBeOld);
+  const machine = world.startMachine(name, skewMs);
   seen.machines.push(machine);
-  seen.serviceOf.set(machine, service);
   tell(() => `${name} starts${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
 
   const noted = ({ stream, reason }: { stream?: unknown; reason?: unknown }, text: string) =>
@@ -186,6 +196,7 @@ export function startApp(world: World, place: number): App {
       queues: [`projects/${projectId}/locations/europe-west1/queues/${service}`],
       release: { service },
       relay: true,
+      limitsOf: () => ({ fifo: { maxAttempts } }),
       create: subscribers.some(({ late }) => late && late.aheadMs === undefined),
       ...(idle?.expiring.includes(service) && { streamRetentionDays: retentionDays }),
     },

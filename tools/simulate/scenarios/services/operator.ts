@@ -4,7 +4,6 @@ import { firestoreStore } from '../../../../src/shared/backends/firestore/store.
 import type { Problem } from '../../../../src/shared/core/diagnosis.ts';
 import { type Cursor, cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
 import type { StreamPosition } from '../../../../src/shared/fifo/store.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { minute } from '../basic/plan.ts';
 import { subscriptionPath } from '../teams/names.ts';
@@ -18,10 +17,7 @@ const patienceMs = 15 * minute;
 
 function give(world: World, command: Omit<Command, 'atMs'>): void {
   const { action, subscription, stream, epoch, seq } = command;
-  const { toolkit } =
-    world
-      .openApps('billing')
-      .find(({ machine }) => machine.isRunning() && !runsVersion030(machine)) ?? {};
+  const { toolkit } = world.openApps('billing').find(({ machine }) => machine.isRunning()) ?? {};
   if (!toolkit) return;
   world.tell(() => `the operator says: ${action} ${seq} of ${stream} in ${subscription}`);
   world.seen.commands.push({ ...command, atMs: world.sinceMs() });

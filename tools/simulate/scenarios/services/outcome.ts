@@ -1,5 +1,5 @@
 import type { Machine } from '../../engine/machine.ts';
-import type { Item, Plan, ServiceName, Subscriber } from './plan.ts';
+import type { Item, Plan, Subscriber } from './plan.ts';
 
 // Times count from the start of the run.
 
@@ -69,7 +69,6 @@ export type Expiry = {
 
 export const nothingSeen = () => ({
   machines: [] as Machine[],
-  serviceOf: new Map<Machine, ServiceName>(),
   accepted: new Set<string>(),
   numberings: [] as Numbering[],
   /** Excludes the effects that a restore of the subscriber's database has undone. */

@@ -1,5 +1,4 @@
 import { type Choices, choicesOf, type TroubledPlan, troublesOf } from '../../engine/fault-plan.ts';
-import type { MixedRelease } from '../../runner/scenario-seeds.ts';
 import { minute } from '../basic/plan.ts';
 
 export const day = 24 * 60 * minute;
@@ -70,8 +69,8 @@ export type Setup = {
   readonly idle?:
     | { readonly untilMs: number; readonly expiring: readonly ServiceName[] }
     | undefined;
-  /** The services whose processes may run version 0.3.0. Later releases can run any service. */
-  readonly old: readonly ServiceName[];
+  /** A stored message may lack `ptk-source`. Each stream's messages up to this number do. */
+  readonly unsourcedUpTo: number;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
   readonly maxAttempts: number;
@@ -86,7 +85,7 @@ const themes = [
   'expiry',
   'origins',
   'publisher restore',
-  'versions',
+  'no source',
   'expiry',
   'wipe',
   'join',
@@ -131,9 +130,9 @@ function setupOf(choices: Choices, theme: Theme, troubledMs: number): Setup {
     atMs: troubledMs / 2 + below(troubledMs / 4),
     aheadMs: pick(undefined, below(minute)),
   };
-  // Version 0.3.0 cannot tell origins apart.
+  // Without a source, origins cannot be told apart.
   const hasSecond =
-    theme === 'origins' || (theme !== 'versions' && isBelow(theme === 'join' ? 0.5 : 0.2));
+    theme === 'origins' || (theme !== 'no source' && isBelow(theme === 'join' ? 0.5 : 0.2));
   const service =
     theme === 'subscriber restore' ? 'outlet' : pick<ServiceName>('outlet', 'billing');
   const second = hasSecond
@@ -149,10 +148,7 @@ function setupOf(choices: Choices, theme: Theme, troubledMs: number): Setup {
     second,
     restore: restoreOf(choices, theme, troubledMs),
     idle: theme === 'expiry' ? { untilMs: pick(12, 12, 25) * day, expiring } : undefined,
-    old:
-      theme === 'versions'
-        ? pick<readonly ServiceName[]>(['sales'], ['billing'], serviceNames)
-        : [],
+    unsourcedUpTo: theme === 'no source' ? pick(1, 2, 3) : 0,
     leaseMs: pick(20_000, 60_000),
     storeTimeoutMs: 5_000,
     maxAttempts: 3,
@@ -234,8 +230,8 @@ function aimedItemsOf({ second, restore, idle, subscribers }: Setup): Partial<It
     : [];
 }
 
-export function planOf(seed: number, release?: MixedRelease): Plan {
-  const theme = release === '0.3.0' ? 'versions' : (themes[seed % themes.length] ?? 'origins');
+export function planOf(seed: number): Plan {
+  const theme = themes[seed % themes.length] ?? 'origins';
   const troubledMs = (theme === 'join' ? 6 : 2) * minute;
   const setup = setupOf(choicesOf(seed, 'setup'), theme, troubledMs);
   const troubles = troublesOf(choicesOf(seed, 'troubles'), setup.places, troubledMs);

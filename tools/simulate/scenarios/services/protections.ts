@@ -80,7 +80,7 @@ export const servicesProtections: readonly Protection[] = [
     name: 'a stream that has waited for days for its first message is not taken as expired',
     bug: remove,
   },
-  // Version 0.3.0 as the subscriber, and as the publisher
+  // Cursors whose source is stale or missing
   {
     name: 'a cursor that an earlier version has moved does not show a restore',
     bug: rewrite('$hasStamp && $_ === $_ && $isNext', '$hasStamp && $isNext'),

@@ -6,7 +6,6 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { type App, createSubscription, startApp } from './apps.ts';
 import { createDatabase, type Database, watchDatabases } from './databases.ts';
@@ -148,9 +147,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   void startOperator(world);
 
   await time.runUntil(startMs + plan.troubledMs);
-  // The rollout ends. Only the current version publishes one stream name to two topics.
-  for (const { machine, place } of world.apps.filter((app) => runsVersion030(app.machine)))
-    strike({ kind: 'restart', place, forMs: 1_000 }, machine);
   // Pub/Sub would not retain a message for days, nor would a process stay frozen.
   const isAtRest = () =>
     broker.waiting() === 0 &&

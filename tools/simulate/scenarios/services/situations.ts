@@ -1,4 +1,3 @@
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { exemptions, type Fate, fatesIn } from './message-results.ts';
 import type { Command, Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -56,11 +55,6 @@ const commandsFor =
   ({ commands }) =>
     commands.filter((one) => one.reason === reason).length;
 
-const oldWorkers =
-  (service: string): Count =>
-  ({ serviceOf }) =>
-    [...serviceOf].filter(([machine, its]) => its === service && runsVersion030(machine)).length;
-
 export const situations: Readonly<Record<string, Count>> = {
   'a message is handled in a transaction': fates(({ effect }) => effect?.subscriber.transaction),
   'a message is handled in a batch': fates(({ effect }) => effect?.subscriber.isBatched),
@@ -113,8 +107,10 @@ export const situations: Readonly<Record<string, Count>> = {
   ),
   'a stream is blocked for longer than the retention': outlastsRest((item) => item.failsUntilMs),
   'the operator follows the diagnosis': commandsFor('advice'),
-  'a publisher runs 0.3.0': oldWorkers('sales'),
-  'a subscriber runs 0.3.0': oldWorkers('billing'),
+  'a stream continues after a message without a source': handledAfter(
+    (one, { line, seq }, { plan: { setup } }) =>
+      one.line === line && one.seq <= setup.unsourcedUpTo && seq > setup.unsourcedUpTo,
+  ),
 };
 
 /** Some exemptions are rare, so they are kept apart from the situations that must occur. */

@@ -20,18 +20,12 @@ export type App = Process & {
 /** A closed process stays alive for this long, to reveal any work that it has left running. */
 const lingerMs = 20_000;
 
-function optionsOf(
-  { leaseMs, storeTimeoutMs, maxAttempts, stores }: Setup,
-  { service, topic, consumer, onPoison }: Subscriber,
-) {
-  // Version 0.3.0 stores no dead letter with Redis, so a message that dedup has given up would stay
-  // on its subscription for good.
-  const dedupAttempts = stores[service] === 'redis' ? 0 : maxAttempts;
+function optionsOf({ leaseMs, storeTimeoutMs }: Setup, { topic, consumer, onPoison }: Subscriber) {
   return {
     topic,
     consumer,
-    dedup: { leaseMs, storeTimeoutMs, maxAttempts: dedupAttempts },
-    fifo: { leaseMs, storeTimeoutMs, maxAttempts, gapTimeoutMs, onPoison },
+    dedup: { leaseMs, storeTimeoutMs },
+    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison },
     pull: { maxExtensionMs },
   } satisfies SubscribeOptions;
 }

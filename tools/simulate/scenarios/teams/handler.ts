@@ -68,8 +68,7 @@ export function handlerOf(
       ({ id, stream, isStreamDerived, delayMs }): Outgoing => ({
         text: id,
         attributes,
-        // Workers of 0.3.0 derive no stream.
-        stream: isStreamDerived && plan.release !== '0.3.0' ? undefined : stream,
+        stream: isStreamDerived ? undefined : stream,
         delayMs,
       }),
     );

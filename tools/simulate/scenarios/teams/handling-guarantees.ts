@@ -246,7 +246,6 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         const isOwnReply = !outcome.accepted.has(delivery.id);
         return (
           !isOwnReply &&
-          !letters.some(({ mayRepublish }) => mayRepublish) &&
           outcome.publications.some(({ id, atMs }) => id === delivery.id && atMs >= sinceMs) &&
           `the retry of ${name} published it again`
         );

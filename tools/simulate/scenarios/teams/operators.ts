@@ -1,5 +1,4 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
-import type { Registration } from '../../../../src/shared/backends/store/services.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import type { Cursor } from '../../../../src/shared/fifo/cursor.ts';
 import type { Dice } from '../../engine/random.ts';
@@ -51,13 +50,6 @@ async function eachMinute(
   }
 }
 
-/** With keys in Redis, 0.3.0 registers that it runs no stored retries. */
-const needsRepublishing = ({ all }: World, name: string): boolean =>
-  all<Registration>('ptk-services').some(
-    ({ service, subscription }) =>
-      service.version === '0.3.0' && subscription?.name === name && !subscription.storesDeadLetters,
-  );
-
 /**
  * Discards the dead letters that can never be handled, and retries the rest, by id or by a filter.
  */
@@ -76,7 +68,6 @@ const workOffLetters: Work = async (world, { deadLetters }, dice) => {
       action,
       atMs: sinceMs(),
       isConfirmed: false,
-      mayRepublish: needsRepublishing(world, subscription),
     };
     seen.letters.push(letter);
     tell(
@@ -86,7 +77,6 @@ const workOffLetters: Work = async (world, { deadLetters }, dice) => {
     letter.isConfirmed =
       (await deadLetters[action](dice.isBelow(0.5) ? id : { key, subscription })) > 0;
     // The registration may have changed before the command read the registry.
-    letter.mayRepublish ||= needsRepublishing(world, subscription);
   }
 };
 

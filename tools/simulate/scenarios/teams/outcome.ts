@@ -68,8 +68,6 @@ export type Letter = {
   readonly action: 'retry' | 'discard';
   readonly atMs: number;
   isConfirmed: boolean;
-  /** Whether the registry said that 0.3.0 receives the subscription, and runs no stored retries. */
-  mayRepublish: boolean;
 };
 
 /** An operator's command on a stream that was blocked. */

@@ -212,8 +212,7 @@ function publishingsOf(
     const candidates = subscribers.filter((one) => one.topic === topic);
     const subscriber = candidates[below(candidates.length)];
     if (!subscriber || !isBelow(0.2)) return {};
-    // An operator discards a message that never stops failing, and version 0.3.0 stores no dead
-    // letter with Redis.
+    // An operator discards a message that never stops failing, which needs a limit of attempts.
     const most = stores[subscriber.service] === 'redis' ? maxAttempts : Number.POSITIVE_INFINITY;
     const runs = pick(1, maxAttempts - 1, maxAttempts, maxAttempts + 1, most);
     return {

@@ -31,7 +31,7 @@ export function startProcess(
   { name, service, skewMs, relay }: ProcessParts,
 ): Process {
   const { plan, seen, broker, queue, tell } = world;
-  const { stores, isCompact, subscribers } = plan.setup;
+  const { stores, isCompact, subscribers, maxAttempts } = plan.setup;
   const machine = world.startMachine(name, skewMs);
   seen.machines.push(machine);
   seen.serviceOf.set(name, service);
@@ -58,6 +58,10 @@ export function startProcess(
       relay,
       create,
       numbering,
+      limitsOf: () => ({
+        dedup: { maxAttempts: stores[service] === 'redis' ? 0 : maxAttempts },
+        fifo: { maxAttempts },
+      }),
     },
     {},
   );

@@ -11,7 +11,6 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
-import { runsVersion030 } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { createSubscription } from './accounts.ts';
 import { type App, startApp } from './apps.ts';
@@ -94,7 +93,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   await time.runUntil(startMs + plan.troubledMs);
   for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {
-    upgradeForDeadLetters(world);
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }
@@ -113,16 +111,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     parked: all('ptk-parked'),
     recordedAtMs: new Map(recorded.map(({ name, beganMs }) => [basename(name), beganMs - startMs])),
   };
-}
-
-/** With keys in Redis, 0.3.0 does not retry the dead letters that a later version has stored. */
-function upgradeForDeadLetters(world: World): void {
-  if (leftIn(world)['dead letters and retries'] === 0) return;
-  for (const { machine, service, place } of world.openApps()) {
-    if (!runsVersion030(machine) || world.plan.setup.stores[service] !== 'redis') continue;
-    world.rollout.isFinished = true;
-    world.strike({ kind: 'restart', place, forMs: 0 }, machine);
-  }
 }
 
 /**
