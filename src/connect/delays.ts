@@ -55,7 +55,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
   return {
     cancel: (id: string, how?: unknown) =>
       whileOpen(() => {
-        const transaction = cancelTransactionIn<Transaction>(how, warn);
+        const transaction = cancelTransactionIn<Transaction>(how);
         if (!transaction) return cancelNow(id);
         return resolvingRollback(cancelWithin(transaction, id), () => 'cancelled' as const);
       }),
@@ -93,17 +93,13 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
         );
       const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
-      const schedule = checkedRecurrence(when, warn);
-      if (id !== undefined && (schedule.id ?? id) !== id)
-        warn(
-          'delays.schedule: the id of the message overrides the id of the recurrence; set only that of the message',
-        );
+      const schedule = checkedRecurrence(when);
       const recurrence = { ...schedule, ...(id !== undefined && { id }) };
       return on(async (delays) => {
         await parts.checkRelease();
         await resources.topic(topic, 'publish');
         const targeted = { ...draft, target: fullTopicName(topic, config.projectId) };
-        if (recurrence.id !== undefined || key === undefined)
+        if (id !== undefined || key === undefined)
           return dated(await delays.schedule(targeted, recurrence));
         return dated(await scheduleByKey(delays, defaultDelayId(topic, key), targeted, recurrence));
       });

@@ -211,7 +211,7 @@ export function createForwarding(
       if (!received || draft.key !== undefined || attribute.key in own) return kept;
       const content = fingerprintOf({ data: bytesOf(draft.data), attributes: own });
       const parts = [topic, own[attribute.target], stream, orderingKey, when, content];
-      // Appended only if it is set, so that other messages keep the keys of earlier versions.
+      // Appended only if it is set, because the keys of other messages are stored and must not change.
       if (attribute.cancel in own) parts.push(own[attribute.cancel]);
       const digest = hash(JSON.stringify(parts));
       return { ...kept, key: fittingKey(`${received}/${digest.slice(0, 16)}`) };

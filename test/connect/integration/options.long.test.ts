@@ -1,7 +1,6 @@
 import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../../src/connect/api.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { useEmulator } from '../../../src/testing/use-emulator.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import { databaseOptions, onPostgres } from '../../support/databases/database-under-test.ts';
@@ -23,7 +22,8 @@ const message = { key: 'k', text: 'a' };
 describe('connect refuses', () => {
   test.each([
     [{ queue: 'q' }, 'Did you mean queues?'],
-    [{ maxAttempts: 3 }, 'It is an option of subscribe'],
+    [{ maxAttempts: 3 }, 'Use retry.attempts of subscribe'],
+    [{ timeoutMs: 3 }, 'It is an option of subscribe'],
     [{ url: 'https://shop.example' }, 'It belongs at release.url'],
     [{ create: 'false' }, 'connect: create is "false"; it must be true or false'],
     [{ queues: 'projects/p/locations/l/queues/q' }, 'it must be an array'],
@@ -77,7 +77,7 @@ describe('the toolkit refuses', () => {
     ['delayMs is "5000"; it must be a number of ms', reschedule({ delayMs: '5000' })],
     ['needs either delayMs or deliverAt', reschedule({})],
     ['Did you mean transaction?', publish({ tx: {} })],
-    ['Did you mean transaction?', publish({ manager: { query() {} } })],
+    ['no option manager; there are transaction', publish({ manager: { query() {} } })],
     ['was given a transaction as its options', publish({ $queryRawUnsafe() {} })],
     [
       'receive has no option owner',
@@ -141,70 +141,29 @@ describe('the toolkit refuses', () => {
   });
 });
 
-test('extra and redundant options that 0.2.0 accepted keep their effect, with one warning each', async () => {
-  const warn = vi.fn();
-  const release = { service: 'tasks', account, region: 'eu' };
-  const ptk = await withQueue.connectedAnew({ log: { ...silentLog, warn }, release });
-  const subscribe = async (options: object) =>
-    (await ptk.subscribe('billing', () => {}, { topic: 'invoices', ...options })).close();
-  const schedule = (when: object) =>
-    untyped(ptk.delays.schedule, 'orders', { ...message, id: 'a' }, { everyMs: 1e9, ...when });
-  const scheduled = { id: 'a', recurrence: { everyMs: 1e9 } };
-  const calls: [string, () => unknown, object?][] = [
-    ['no option release.region', () => {}],
-    ['release.account has no effect', () => {}],
-    ['subscribe has no option topicOwner', () => subscribe({ topicOwner: 'a' })],
-    [
-      'pull.concurrency (5) overrides',
-      () => subscribe({ concurrency: 50, pull: { concurrency: 5 } }),
-    ],
-    [
-      'publish has no option userId',
-      () => untyped(ptk.publish, 'orders', message, { userId: 'u' }),
-      { key: 'k' },
-    ],
-    ['delays.schedule has no option name', () => schedule({ name: 'report' }), scheduled],
-    ['timeZone has no effect', () => schedule({ timeZone: 'UTC' }), scheduled],
-    ['cron has no effect', () => schedule({ cron: '0 8 * * *' }), scheduled],
-    ['the id of the message overrides', () => schedule({ id: 'b' }), scheduled],
-    [
-      'delayMs overrides deliverAt',
-      () => untyped(ptk.delays.reschedule, 'a', { delayMs: 1e9, deliverAt: 'never' }),
-    ],
-    [
-      'delays.get has no option userId',
-      () => untyped(ptk.delays.get, 'a', { userId: 'u' }),
-      scheduled,
-    ],
-    [
-      'streams.resume has no option reason',
-      () => untyped(ptk.streams.resume, 'billing', 's', { reason: 'fixed' }),
-    ],
+test('a send with an unknown or removed field is refused, and the other sends commit', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk, 'mails');
+  const refusals: [object, RegExp][] = [
+    [{ type: 's3cret' }, /unknown message field "type"; the valid fields are key, /],
+    [{ delay: 5 }, /Did you mean delayMs\?$/],
+    [{ startAfter: 5 }, /set delayMs or deliverAt/],
+    [{ deliverAtMs: 5 }, /Did you mean deliverAt\?$/],
+    [{ delayMs: '5000' }, /delayMs is "5000"; it must be a number/],
   ];
-  for (const [warning, call, result = {}] of calls) {
-    await call();
-    expect(Object(await call()), warning).toMatchObject(result);
-    expect(
-      warn.mock.calls.filter(([, text]) => text.includes(warning)),
-      warning,
-    ).toHaveLength(1);
-  }
-});
-
-test('send warns about an extra field and rejects a misspelled one', async () => {
-  const warn = vi.fn();
-  const ptk = await connectedAnew({ log: { ...silentLog, warn } });
-  const event = { topic: 'mails', json: 1, type: 'accepted', date: 'today' };
-  const [extra, misspelled] = [Promise.withResolvers(), Promise.withResolvers()];
+  const errors = Promise.withResolvers<unknown[]>();
   const handle: TransactionHandler = async (_, { send }) => {
-    extra.resolve(await send(event).catch(String));
-    misspelled.resolve(await untyped(send, { ...event, delay: 5 }).catch(String));
+    const mail = { topic: 'mails', json: 's3cret' };
+    const sends = refusals.map(([fields]) => send({ ...mail, ...fields }).catch(String));
+    errors.resolve(await Promise.all(sends));
+    await send({ ...mail, key: 'valid', stream: undefined, delayMs: undefined });
   };
   await ptk.subscribe('orders', handle, { transaction: true });
   await ptk.publish('orders', message);
-  expect(await extra.promise).toMatchObject({ key: 'k>0' });
-  expect(await misspelled.promise).toContain('Did you mean delayMs?');
-  expect(warn.mock.calls.filter(([, text]) => text.includes('field "type"'))).toHaveLength(1);
+  expect(await errors.promise).toEqual(refusals.map(([, text]) => expect.stringMatching(text)));
+  expect(String(await errors.promise)).not.toContain('s3cret');
+  await ptk.settled();
+  expect(waitingKeys('mails')).toEqual(['valid']);
 });
 
 test('deliverEarly hands requests for a delay to subscribe and receive at once', async () => {
@@ -276,13 +235,13 @@ test.each(['/', '/tasks/release'])('a release URL may end in %s', async (ending)
 test('subscribe warns of a variable that only the functions read, unless its option is set', async () => {
   stretchSystemTimeouts();
   const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
-  const environment = { DEDUP_MAX_ATTEMPTS: '1', FIFO_MAX_ATTEMPTS: '2' };
+  const environment = { DEDUP_MAX_ATTEMPTS: '1', PULL_CONCURRENCY: '2' };
   const projectId = newProjectId();
   const ptk = await openToolkit(
     { projectId, emulator: emulator(), log, ...databaseOptions(projectId) },
     environment,
   );
-  await ptk.subscribe('billing', () => {}, { fifo: { maxAttempts: 2 } });
+  await ptk.subscribe('billing', () => {}, { concurrency: 2 });
   await ptk.close();
   expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
     'connect ignores DEDUP_MAX_ATTEMPTS; give subscribe the option retry.attempts',

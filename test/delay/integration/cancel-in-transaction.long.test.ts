@@ -102,11 +102,16 @@ test('a key in place of the id gets one warning that names the id', async () => 
   expect(warnings).toEqual([expect.stringContaining(`use its id: "${id}"`)]);
 });
 
-test('a second argument that is not an options object cancels outside any transaction', async () => {
-  const { ptk, warnings } = await begin();
+test('cancel may be a callback of map', async () => {
+  const { ptk } = await begin();
   expect(await Promise.all(['a', 'b'].map(ptk.delays.cancel))).toEqual(['cancelled', 'cancelled']);
-  await ptk.transaction((transaction) => ptk.delays.cancel('c', transaction as never));
-  expect(warnings.filter((text) => !text.includes('matched no delayed message'))).toEqual([
-    expect.stringContaining('write cancel(id, { transaction })'),
-  ]);
+});
+
+test('a transaction in place of the options is refused, and cancels nothing', async () => {
+  const { ptk } = await begin();
+  await ptk.publish('orders', timeout);
+  await expect(
+    ptk.transaction((transaction) => ptk.delays.cancel(id, transaction as never)),
+  ).rejects.toThrow('write cancel(id, { transaction })');
+  expect(await ptk.delays.get(id)).toMatchObject({ state: 'pending' });
 });
