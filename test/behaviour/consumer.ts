@@ -155,10 +155,7 @@ export async function createConsumer(project: Project, cell: Cell, created: Subs
   ): Promise<Subscribed> {
     if (given.timeoutMs) freezeTimeWithinTurns();
     // The overloads of `subscribe` and `receive` need to know the mode at compile time.
-    const handler = recording(
-      handle,
-      (given.timeoutMs ?? given.dedup?.maxRunMs) !== undefined,
-    ) as () => unknown;
+    const handler = recording(handle, given.timeoutMs !== undefined) as () => unknown;
     const options = { ...mode, ...given } as SubscribeOptions;
     if (!balancer)
       return worker.subscribe(subscription, handler, {

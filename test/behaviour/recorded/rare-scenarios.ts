@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { formatStreamSource, type StreamSource } from '../../../src/shared/core/message.ts';
 import type { Action } from './program.ts';
-import { type Scenario, scenariosOf } from './scenarios.ts';
+import type { Scenario } from './scenarios.ts';
 import { burst, deliver, fail, once, type Step, sweep, wait } from './steps.ts';
 import { startMs } from './timeline.ts';
 import type { Mode } from './worker.ts';
@@ -262,6 +262,12 @@ const sending = parking(
     commit: 'is contended',
     steps: [deliver(1), wait(15), relay],
   },
+  {
+    title: 'several messages send in one transaction',
+    options: { fifo: { commitEvery: 3, holdMs: 1_000 } },
+    sends,
+    steps: [burst, wait(5), relay],
+  },
 );
 
 const sameKey = { attributes: { 'ptk-key': 'm1' } };
@@ -295,34 +301,4 @@ export const rareCases = [
     scenarios: [shadow],
     modes: [...usualModes, modeOf('pull', 'transaction', false)],
   },
-];
-
-const lowLevel: readonly Scenario[] = [
-  {
-    title: 'last attempt of a key',
-    options: { dedup: { maxAttempts: 2 } },
-    onFirstMessage: fail,
-    steps: [deliver(1), wait(25), deliver(2)],
-  },
-  {
-    title: 'last attempt of a stream',
-    hasStream: true,
-    options: { fifo: { maxAttempts: 2 } },
-    onFirstMessage: fail,
-    steps: [deliver(1), wait(25), deliver(2)],
-  },
-  {
-    title: 'several messages send in one transaction',
-    hasStream: true,
-    options: { fifo: { commitEvery: 3, holdMs: 1_000 } },
-    sends,
-    steps: [burst, wait(5), relay],
-  },
-];
-
-export const lowLevelScenariosOf = (mode: Mode): Scenario[] => [
-  ...scenariosOf(mode).filter((each) => !each.options && !each.hasDeadLetterPolicy),
-  ...lowLevel.filter(({ hasStream }) => mode.hasStream || !hasStream),
-  ...sending,
-  shadow,
 ];

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { openFirestore, openPostgres, type TestDatabase } from './databases.ts';
-import { lowLevelScenariosOf, rareCases } from './rare-scenarios.ts';
+import { rareCases } from './rare-scenarios.ts';
 import { modes, type Scenario, scenariosOf } from './scenarios.ts';
 import { openStage } from './stage.ts';
 import type { Mode } from './worker.ts';
@@ -37,15 +37,9 @@ function testRecording(name: string, mode: Mode, scenarios: readonly Scenario[])
     for (const scenario of scenarios) {
       const onFirestore = await record(firestore, mode, scenario);
       lines.push(`## ${scenario.title}`, `Firestore: ${onFirestore.totals}`, onFirestore.events);
-      // The package exports no low-level stores for Postgres.
-      if (mode.transport !== 'low-level') {
-        const { totals, events } = await record(postgres, mode, scenario);
-        lines.push(
-          `Postgres: ${totals}`,
-          events === onFirestore.events ? 'the same events' : events,
-        );
-      }
-      lines.push('');
+      const { totals, events } = await record(postgres, mode, scenario);
+      const isSame = events === onFirestore.events;
+      lines.push(`Postgres: ${totals}`, isSame ? 'the same events' : events, '');
     }
     await expect(lines.join('\n')).toMatchFileSnapshot(`recordings/${name}.txt`);
   });
@@ -55,8 +49,3 @@ for (const mode of modes) testRecording(nameOf(mode), mode, scenariosOf(mode));
 
 for (const { name, modes, scenarios } of rareCases)
   for (const mode of modes) testRecording(`rare/${name}-${nameOf(mode)}`, mode, scenarios);
-
-for (const hasStream of [false, true]) {
-  const mode = { transport: 'low-level', handler: 'transaction', hasStream } as const;
-  testRecording(`rare/${nameOf(mode)}`, mode, lowLevelScenariosOf(mode));
-}

@@ -29,14 +29,13 @@ const changesStep = /^step\.(mark|keep|discard)$/;
  * recorded only if they return a promise.
  */
 const mayBeSynchronous =
-  /\b(isStale|isBusy|afterCommit|writeCount|callsIn|guessCounter|searchFromMs|nowMs|leaseMs|(append|set|payloads)Within)$/;
+  /\b(isStale|afterCommit|writeCount|callsIn|guessCounter|searchFromMs|nowMs|leaseMs|(append|set|payloads)Within)$/;
 const writesResult = /^(records|cursors)\b.*\.put$/;
 
 function formatArguments(path: string, args: readonly unknown[]): string {
   const [first, record, expected] = args;
   if (path.endsWith('.put'))
     return `${format(first)} ${format(record)}${expected === 'absent' ? ' if absent' : ''}`;
-  if (path === 'inbox.transact') return `${format(first)}${args[3] ? ' without a handler' : ''}`;
   if (path.endsWith('.transact')) {
     const lock = path.startsWith('cursor') ? args[2] : args[3];
     return `${format(first)}${lock ? ' with row locks' : ''}`;

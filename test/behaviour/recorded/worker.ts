@@ -1,14 +1,7 @@
 import { dedupService } from '../../../functions/dedup.ts';
 import { fifoService } from '../../../functions/fifo.ts';
 import { configOfOptions, toolkitOf } from '../../../src/connect/toolkit.ts';
-import {
-  createInbox,
-  createInboxFifo,
-  createOutbox,
-  deadLetterTopic,
-  type SubscribeOptions,
-} from '../../../src/entry/index.ts';
-import { startPull } from '../../../src/entry/pull.ts';
+import type { SubscribeOptions } from '../../../src/entry/index.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import type { Ports } from '../../../src/runtime/context/ports.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
@@ -18,10 +11,9 @@ import type { TestDatabase } from './databases.ts';
 export type Mode = {
   /**
    * How the worker consumes messages. `function` is the deployed `fifo` function if the scenario
-   * has a stream, and the `dedup` function otherwise. `low-level` is `startPull` around
-   * `createInboxFifo` if the scenario has a stream, and around `createInbox` otherwise.
+   * has a stream, and the `dedup` function otherwise.
    */
-  readonly transport: 'pull' | 'push' | 'function' | 'low-level';
+  readonly transport: 'pull' | 'push' | 'function';
   readonly handler: 'plain' | 'transaction' | 'batch' | 'batch-transaction';
   readonly hasStream: boolean;
 };
@@ -56,23 +48,6 @@ export async function connectTo(database: TestDatabase, ports: Ports<unknown>) {
   return toolkit;
 }
 
-async function startInbox(
-  { hasStream }: Mode,
-  { shadow, dedup = {}, fifo = {} }: SubscribeOptions,
-  { store, broker, system, log }: Ports<unknown>,
-  handler: () => Promise<undefined>,
-): Promise<undefined> {
-  const { inbox, cursors, cursorTransactions: transactions, streams } = await store();
-  const deadLetters = deadLetterTopic(broker.publisher, 'dead');
-  const outbox = createOutbox({ streams, system });
-  const parts = { consumer: 'orders', system, log, deadLetters, outbox, shadow };
-  const layer = hasStream
-    ? createInboxFifo({ ...parts, store: cursors, transactions, inbox, dedup, options: fifo })
-    : createInbox({ ...parts, store: inbox, options: dedup });
-  const { subscription } = await broker.pull('orders');
-  startPull({ subscription, handle: layer(handler), deadLetters, system, log });
-}
-
 /**
  * Starts the real toolkit code on the subscription `orders`, as an application or a deployed
  * function does.
@@ -84,7 +59,6 @@ export async function startWorker(
   ports: Ports<unknown>,
   handle: () => Promise<undefined>,
 ): Promise<Endpoint | undefined> {
-  if (mode.transport === 'low-level') return startInbox(mode, options ?? {}, ports, handle);
   const transaction = mode.handler.endsWith('transaction');
   if (mode.transport === 'function') {
     const config = configOf(mode.hasStream ? 'fifo' : 'dedup', {

@@ -69,12 +69,11 @@ export const crashRows: readonly Row[] = [
     },
   },
   {
-    title:
-      'a message that crashes alone on every attempt is given up, also without the retry option',
+    title: 'a message that crashes alone on every attempt is given up',
     tier: 'release',
     usualStore: 'firestore',
     async run({ start, publish, advance, expectResult, crash, cell }) {
-      const options = { dedup: { maxAttempts: 2 } };
+      const options = deadAfter(2);
       await crash(1, options, ['a']);
       // Repeated crashes make the toolkit run a message alone. With a Postgres transaction, that
       // happens only after the message has crashed again as a "suspect", so more crashes are

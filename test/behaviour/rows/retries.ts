@@ -229,17 +229,6 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title: 'in a stream, a lower dedup.maxAttempts dead-letters the message',
-    where: ({ order }) => order === 'stream',
-    async run({ start, publish, advance, expectResult, attemptsOf }) {
-      await start(onB(fail), { dedup: { maxAttempts: 2 }, fifo: { maxAttempts: 4 } });
-      await publish('b', 'c');
-      await advance(minute);
-      await expectResult(['c'], { b: 'attempts' });
-      expect(attemptsOf('b')).toEqual([1, 2]);
-    },
-  },
-  {
     title:
       "without retry, a failed message keeps the subscription's back-off when later messages arrive",
     tier: 'long',

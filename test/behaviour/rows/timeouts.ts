@@ -224,12 +224,12 @@ export const timeoutRows: readonly Row[] = [
     },
   },
   {
-    title: 'dedup.maxRunMs aborts the signal of a handler',
+    title: 'a handler that ends when timeoutMs aborts its signal has failed',
     tier: 'release',
     async run({ start, publish, expectResult, calls, ptk }) {
       await start(
         onB(({ context: { signal } }) => once(signal, 'abort').then(() => signal.throwIfAborted())),
-        { ...deadAfter(1), dedup: { maxRunMs: second }, concurrency: 1 },
+        { ...deadAfter(1), timeoutMs: second, concurrency: 1 },
       );
       await publish('b');
       await expect.poll(() => calls.map(abortReason)).toEqual(['TimeoutError']);

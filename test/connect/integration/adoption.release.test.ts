@@ -135,8 +135,8 @@ describe.each([
       {
         transaction,
         key: (message) => `order-${message.json().id}`,
-        dedup: { maxAttempts: 1 },
-        fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+        retry: { attempts: 1 },
+        fifo: { onPoison: 'deadLetter' },
       },
     );
     await publish(ptk, stream, first);

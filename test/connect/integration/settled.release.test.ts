@@ -100,7 +100,7 @@ describe('settled, in real time', () => {
     const { got, handle } = recorder();
     const failFirst = (message: { text(): string }) =>
       message.text() === 'a' ? Promise.reject(new Error('503')) : handle(message);
-    await ptk.subscribe('orders', failFirst, { fifo: { maxAttempts: 1 } });
+    await ptk.subscribe('orders', failFirst, { retry: { attempts: 1 } });
     emulator().faults.add({ kind: 'drop-ack', times: 1 });
     for (const text of ['a', 'b']) await ptk.publish('orders', { key: text, stream: 's', text });
     await ptk.settled();

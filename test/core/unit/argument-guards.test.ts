@@ -2,7 +2,7 @@ import type { Subscription } from '@google-cloud/pubsub';
 import { describe, expect, test } from 'vitest';
 import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createInbox } from '../../../src/low-level/inbox.ts';
+import { createFifo } from '../../../src/low-level/fifo.ts';
 import { startPull } from '../../../src/low-level/pull.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
@@ -50,12 +50,7 @@ describe('factories validate their arguments at run time', () => {
       /given object without get as store/,
     ],
     ['createDedup without a log', createDedup, { ...parts, store, log: undefined }, /given no log/],
-    [
-      'createInbox with a record store',
-      createInbox,
-      { ...parts, store },
-      /without transact as store/,
-    ],
+    ['createFifo with a record store', createFifo, { ...parts, store }, /without look as store/],
     [
       'createIdempotent without a system',
       createIdempotent,

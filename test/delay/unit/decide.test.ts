@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { queuesFor } from '../../../src/cli/delay/plan.ts';
 import {
   type DelayPlan,
   instructionKey,
@@ -218,19 +217,4 @@ describe('queueOf', () => {
     // With nine degrees of freedom, chi-square exceeds 27.9 with a probability of 0.001.
     expect(chiSquare).toBeLessThan(27.9);
   });
-});
-
-test.each([
-  [0, 1],
-  [0.1, 1],
-  [1, 1],
-  [399, 1],
-  [400, 1],
-  [401, 2],
-  [800, 2],
-  [801, 3],
-  [4_000, 10],
-  [4_001, 11],
-])('%d messages a second need %i queues', (perSecond, queues) => {
-  expect(queuesFor(perSecond)).toBe(queues);
 });

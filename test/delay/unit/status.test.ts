@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { planQueues } from '../../../src/cli/delay/plan.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { QueueState } from '../../../src/shared/core/ports.ts';
 import { createDelayStatus, type DelayStatus, isOnTime } from '../../../src/shared/delay/status.ts';
@@ -192,31 +191,4 @@ describe('the status of the delay layer', () => {
     });
     await expect(settled(system, status(24))).rejects.toMatchObject({ code: 'STORE_UNAVAILABLE' });
   });
-});
-
-describe('planQueues', () => {
-  test.each([
-    [1, undefined, 1, 1, true, 1, 0.5],
-    [400, undefined, 1, 1, true, 400, 0.5],
-    [401, undefined, 2, 2, true, 200.5, 1 / 3],
-    [2_000, undefined, 5, 5, true, 400, 1 / 6],
-    [2_000, 4, 5, 4, false, 500, 0.2],
-    [2_000, 5, 5, 5, true, 400, 1 / 6],
-    [2_000, 10, 5, 10, true, 200, 1 / 11],
-    [1_000_000, undefined, 2_500, 2_500, true, 400, 1 / 2_501],
-  ])(
-    '%i a second, %s queues given: %i needed',
-    (perSecond, given, needed, queues, isEnough, perQueuePerSecond, shareOfAnother) => {
-      expect(planQueues(perSecond, given)).toEqual({
-        perSecond,
-        needed,
-        queues,
-        isEnough,
-        perQueuePerSecond,
-        shareOfAnother,
-        mostPerQueuePerSecond: 500,
-        requestsPerDay: perSecond * 86_400,
-      });
-    },
-  );
 });

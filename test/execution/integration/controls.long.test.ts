@@ -48,7 +48,8 @@ test.each([false, true])(
       },
       {
         transaction: transaction as false,
-        fifo: { maxAttempts: 1, holdMs: 0 },
+        retry: { attempts: 1 },
+        fifo: { holdMs: 0 },
         pull: { sweepEveryMs: 3_600_000 },
       },
     );

@@ -23,7 +23,7 @@ async function fateOf(fail: Failing, transaction: boolean) {
   };
   await ptk.subscribe('orders', handle, {
     transaction: transaction as true,
-    fifo: { maxAttempts: 1 },
+    retry: { attempts: 1 },
   });
   await ptk.publish(
     'orders',

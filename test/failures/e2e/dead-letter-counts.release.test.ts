@@ -72,7 +72,7 @@ test.each(
 test('the CLI and the console select blocked streams beyond the first page of 1,000', async () => {
   const { plant, url } = await opened('streams');
   await plant(times(1_001, (n) => blocked(n, 'TypeError')));
-  const lines = await commandOutput(['fifo', 'resume', '--all', '--dry-run'], environment());
+  const lines = await commandOutput(['streams', 'resume', '--all', '--dry-run'], environment());
   expect(lines).toContain('Would resume 1001 streams.');
   const list = await fetchPage(url);
   const question = await list.submit(list.formOf('Resume all'));

@@ -59,7 +59,7 @@ async function afterOutage(keys: readonly string[], options: object = {}) {
   };
   const subscribed = await ptk.subscribe('billing', bill, {
     topic: 'orders',
-    dedup: { maxAttempts: 1 },
+    retry: { attempts: 1 },
     ...options,
   });
   const fail = async (...more: readonly string[]) => {

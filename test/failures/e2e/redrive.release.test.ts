@@ -182,9 +182,9 @@ test.each<[string[], RegExp]>([
   await expect(asked(...args)).rejects.toThrow(sentence);
 });
 
-test('redrive reports a missing subscription and exits with 1', async () => {
+test('redrive reports a missing subscription and exits with 2', async () => {
   const [code, out, errors] = await command('--subscription', 'no-such', '--as', 'keep-old');
-  expect([code, out]).toEqual([1, '']);
+  expect([code, out]).toEqual([2, '']);
   expect(errors).toMatch(
     /^project .*\npubsub-toolkit redrive: cannot pull dead letters from projects\/ptk-redrive\/subscriptions\/no-such: 5 NOT_FOUND: .*\n$/,
   );

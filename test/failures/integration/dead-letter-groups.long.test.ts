@@ -190,23 +190,21 @@ describe('a filter on the error of an HTTP sink', () => {
       JSON.parse(text),
     );
 
-  test('matches the stored values and those of version 0.4.0', async () => {
+  test('matches only the stored class and code', async () => {
     const { ptk, keysOf } = await withLetters();
     const cases: [DeadLetterFilter, string[]][] = [
-      [{ errorCode: 'SERVICE_UNAVAILABLE' }, [...unavailable, 'earlierOutage']],
-      [{ errorCode: 'REFUSED' }, ['invalid', 'earlierInvalid', 'ownCode']],
-      [{ errorName: 'ToolkitError', errorCode: 'REFUSED' }, ['invalid', 'earlierInvalid']],
-      [
-        { errorName: 'ToolkitError' },
-        [...unavailable, 'invalid', 'earlierOutage', 'earlierInvalid'],
-      ],
+      [{ errorCode: 'SERVICE_UNAVAILABLE' }, ['earlierOutage']],
+      [{ errorCode: 'REFUSED' }, ['earlierInvalid', 'ownCode']],
+      [{ errorName: 'ToolkitError', errorCode: 'REFUSED' }, ['earlierInvalid']],
+      [{ errorName: 'ToolkitError' }, ['earlierOutage', 'earlierInvalid']],
       [{ errorCode: 'HTTP_503' }, ['outage']],
       [{ errorName: 'SinkError' }, [...unavailable, 'invalid', 'ownClass']],
       [{ errorName: 'SinkError', errorCode: 'REFUSED' }, []],
       [{ errorName: 'ToolkitError', errorCode: 'HTTP_503' }, []],
       [{ errorCode: 'REFUSED', consumer: 'other' }, []],
       [{ errorCode: 'REFUSED', reason: 'attempts' }, ['ownCode']],
-      [{ errorCode: 'SERVICE_UNAVAILABLE', id: idOf(1) }, ['outage']],
+      [{ errorCode: 'HTTP_503', id: idOf(1) }, ['outage']],
+      [{ errorCode: 'SERVICE_UNAVAILABLE', id: idOf(1) }, []],
       [{ errorCode: 'REFUSED', id: idOf(1) }, []],
     ];
     for (const [filter, keys] of cases)
@@ -217,7 +215,7 @@ describe('a filter on the error of an HTTP sink', () => {
 
   test('lists, previews and discards the same dead letters in the CLI', async () => {
     const { keysOf } = await withLetters();
-    const filter = '--error ToolkitError --code REFUSED';
+    const filter = '--error SinkError --code HTTP_422';
     const invalid = { deadLetter: { key: 'invalid' } };
     expect(await command(`list ${filter} --limit 1`)).toMatchObject([
       invalid,
@@ -225,7 +223,7 @@ describe('a filter on the error of an HTTP sink', () => {
     ]);
     expect(await command(`list ${filter} --limit 2`)).toMatchObject([
       invalid,
-      { deadLetter: { key: 'earlierInvalid' } },
+      { deadLetter: { key: 'ownClass' } },
       { deadLetters: { listed: 2, isMore: false } },
     ]);
     expect(await command(`discard ${filter} --limit 1 --yes`)).toMatchObject([
@@ -237,7 +235,7 @@ describe('a filter on the error of an HTTP sink', () => {
         .sort(),
     );
     expect(await command('retry --code SERVICE_UNAVAILABLE --dry-run')).toMatchObject([
-      { deadLetters: { selected: 5 } },
+      { deadLetters: { selected: 1 } },
     ]);
   });
 

@@ -59,7 +59,7 @@ async function withLetters(keys: readonly string[], options: object = {}) {
   const ptk = await withoutTopic();
   const { state, handle } = flaky();
   const subscribe = (on: Toolkit) =>
-    on.subscribe('payments', handle, { dedup: { maxAttempts: 1 }, ...options });
+    on.subscribe('payments', handle, { retry: { attempts: 1 }, ...options });
   const subscribed = await subscribe(ptk);
   await ptk.publish(
     'orders',
@@ -77,7 +77,7 @@ describe('a dead letter', () => {
     async (transaction) => {
       const ptk = await withoutTopic();
       await ptk.subscribe('payments', flaky().handle, {
-        dedup: { maxAttempts: 2 },
+        retry: { attempts: 2, minMs: 0 },
         transaction: transaction as false,
       });
       await ptk.publish('orders', { key: 'a', json: { total: 20 }, attributes: { __name__: 'x' } });
@@ -109,7 +109,8 @@ describe('a dead letter', () => {
     async (transaction) => {
       const ptk = await withoutTopic();
       await ptk.subscribe('payments', flaky().handle, {
-        fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+        retry: { attempts: 1 },
+        fifo: { onPoison: 'deadLetter' },
         transaction: transaction as false,
       });
       await ptk.publish('orders', { key: 'a', stream: 's', text: 'a' });
@@ -177,7 +178,7 @@ describe('a dead letter', () => {
   test('leaves the store when redrive resolves its copy on the topic', async () => {
     const ptk = await connectedAnew();
     const { state, handle } = flaky();
-    await ptk.subscribe('payments', handle, { topic: 'orders', dedup: { maxAttempts: 1 } });
+    await ptk.subscribe('payments', handle, { topic: 'orders', retry: { attempts: 1 } });
     await ptk.publish(
       'orders',
       ['a', 'b'].map((key) => ({ key, text: key })),
@@ -204,7 +205,7 @@ describe('a dead letter', () => {
     const ptk = await withoutTopic();
     const { state, handle } = flaky();
     const text = 'x'.repeat(1_100_000);
-    await ptk.subscribe('payments', handle, { dedup: { maxAttempts: 1 } });
+    await ptk.subscribe('payments', handle, { retry: { attempts: 1 } });
     await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text) });
     await untilCount(ptk, 1);
     expect((await listed(ptk))[0]?.message.text() === text).toBe(true);
@@ -261,7 +262,7 @@ describe('a message that keeps failing', () => {
     const ptk = await withoutTopic();
     await ptk.publish('orders', { key: 'a', text: 'a', stream });
     await time.advance(6 * day);
-    await ptk.subscribe('payments', flaky().handle, { fifo: { maxAttempts: 0 } });
+    await ptk.subscribe('payments', flaky().handle);
     await expect.poll(() => backlog('payments')).toBe(0);
     return ptk;
   }
@@ -275,6 +276,7 @@ describe('a message that keeps failing', () => {
   test('in a stream is parked before its retention ends', async () => {
     expect(await (await failsLate('s')).streams.status('payments', 's')).toMatchObject({
       state: 'blocked',
+      attempts: 1,
       parked: 1,
     });
   });
@@ -371,7 +373,7 @@ describe('a retry', () => {
         'payments',
         (message) => sequences.push(message.attributes['ptk-seq']) && handle(message),
         {
-          fifo: { maxAttempts: 1 },
+          retry: { attempts: 1 },
           transaction: transaction as false,
         },
       );

@@ -121,11 +121,11 @@ test('a stored retry is listed as overdue until it has run, even without its ded
 
 test.each([
   ['a permanent error', (message: { json(): unknown }) => message.json(), {}, {}],
-  ['dedup.maxAttempts', fail, { dedup: { maxAttempts: 2 } }, {}],
+  ['retry.attempts', fail, { retry: { attempts: 2, minMs: 0 } }, {}],
   [
-    'dedup.maxAttempts in a transaction',
+    'retry.attempts in a transaction',
     fail,
-    { dedup: { maxAttempts: 2 }, transaction: true },
+    { retry: { attempts: 2, minMs: 0 }, transaction: true },
     {},
   ],
   ["the handler's verdict", refuseLater, {}, {}],

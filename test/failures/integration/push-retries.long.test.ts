@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import type { ConnectOptions, Receiver, Toolkit } from '../../../src/connect/api.ts';
 import { recordIdOfCopy } from '../../../src/shared/failures/dead-letters/copies.ts';
 import { envelope, lines, numbered, push, served } from '../../support/clients/pushes.ts';
@@ -101,14 +101,6 @@ test.each([
   await push(receivers[0], { ...numbered(1), deliveryAttempt: 1 });
   await expect.poll(() => counts).toHaveLength(2);
   expect(counts).toEqual([1, 2]);
-});
-
-test('a lower dedup.maxAttempts still limits a stored retry', async () => {
-  const fail = vi.fn(() => Promise.reject(new Error('down')));
-  const { ptk } = await service(fail, { cpu: 'always' }, { dedup: { maxAttempts: 2 } });
-  await ptk.publish('orders', { key: 'a', text: 'a' });
-  await expect.poll(() => waitingKeys('of-policy'), { interval: 100 }).toEqual(['a']);
-  expect(fail).toHaveBeenCalledTimes(2);
 });
 
 test('a failure in a stream is acked, and the stream continues in order', async () => {

@@ -21,7 +21,8 @@ test.each([false, true])(
     };
     await ptk.subscribe('billing', bill, {
       topic: 'orders',
-      fifo: { maxAttempts: 1, onPoison: 'deadLetter' },
+      retry: { attempts: 1 },
+      fifo: { onPoison: 'deadLetter' },
     });
     await ptk.subscribe('shipping', shipping.handle, {
       topic: 'orders',

@@ -9,7 +9,7 @@ test('a dead letter that was never handled is dropped by redrive --as keep-old o
   const ptk = await connectedAnew();
   await ptk.subscribe('payments', () => Promise.reject(new Error('down')), {
     topic: 'orders',
-    dedup: { maxAttempts: 1 },
+    retry: { attempts: 1 },
   });
   await ptk.publish('orders', { key: 'a', text: 'a' });
   await expect.poll(() => backlog('payments')).toBe(0);

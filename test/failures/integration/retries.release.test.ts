@@ -383,7 +383,6 @@ test.each<[SubscribeOptions, string]>([
     { retry: { minMs: 5, maxMs: 4 } },
     'retry.minMs is 5; it must be a whole number from 0 to retry.maxMs, which is 4',
   ],
-  [{ retry: {}, fifo: { maxAttempts: 3 } }, 'retry and fifo.maxAttempts are both set'],
   [{ retry: { attempt: 3 } as never }, 'Did you mean attempts?'],
 ])('subscribe refuses %j', async (options, text) => {
   await expect(subscribed({}, options)).rejects.toThrow(text);

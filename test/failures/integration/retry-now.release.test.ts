@@ -188,7 +188,6 @@ test('a wait that the handler asked for is ended too', async () => {
 test.each([
   ['in-stream', {}, { stream: 's' }],
   ['not-stored', { shadow: true }, {}],
-  ['exhausted', { dedup: { maxAttempts: 1 } }, {}],
 ])(
   'retryNow is refused as %s, and the list shows canRetryNow: false',
   async (reason, options, message) => {

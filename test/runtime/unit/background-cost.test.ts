@@ -70,7 +70,7 @@ describe('idle processes', () => {
       const [first, second] = [service.start(), service.start()];
       const subscriptions = await subscribe(service, first, 4);
       await subscribe(service, second, 4);
-      const store = firestoreStore(second.firestore, { nowMs: () => 0 });
+      const store = firestoreStore(second.firestore, { ...second.clock, nowMs: () => 0 });
       await service.advance(20 * minuteMs);
       first.isDead = event === 'dies';
       for (const subscription of subscriptions) {

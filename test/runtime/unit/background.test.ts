@@ -117,7 +117,7 @@ describe('close', () => {
     await settled(ptk.publish('orders', { key: 'a', text: 'a', stream: 's' }));
     const lease = { v: 1, rev: 1, runId: 'another relay', leaseMs: 3_600_000 } as const;
     await settled(
-      firestoreStore(firestore, { nowMs: () => 0 }).relayLeases.put(
+      firestoreStore(firestore, { ...publisher.clock, nowMs: () => 0 }).relayLeases.put(
         hash('s'),
         lease,
         'absent',

@@ -91,15 +91,9 @@ test('a batch fills again after a pause', async () => {
   expect(sizes).toEqual([2]);
 });
 
-test.each<[AnySubscribeOptions, string]>([
-  [
-    { pull: { maxExtensionMs: 60_000 }, batch: { waitMs: 60_000 } },
+test('a batch.waitMs that conflicts with pull.maxExtensionMs is rejected', async () => {
+  const options = { pull: { maxExtensionMs: 60_000 }, batch: { waitMs: 60_000 } };
+  await expect(subscribed(() => {}, options)).rejects.toThrow(
     'batch.waitMs is 60000; it must be from 0 to 30000, half of pull.maxExtensionMs',
-  ],
-  [
-    { dedup: { maxRunMs: 1_000 }, timeoutMs: 1_001 },
-    'timeoutMs is 1001, but dedup.maxRunMs ends a handler after 1000',
-  ],
-])('a time limit that conflicts with another limit is rejected: %j', async (options, text) => {
-  await expect(subscribed(() => {}, options)).rejects.toThrow(text);
+  );
 });

@@ -15,7 +15,8 @@ test.each([false, true])(
     const options = {
       transaction,
       rate: { perSecond: 1 },
-      fifo: { maxAttempts: 1, holdMs: 0 },
+      retry: { attempts: 1 },
+      fifo: { holdMs: 0 },
       pull: { sweepEveryMs: 3_600_000 },
     };
     const subscription = await settled(ptk.subscribe('orders', handle, options as never));
