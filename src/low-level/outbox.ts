@@ -1,6 +1,5 @@
 import { checkParts } from '../shared/core/guards.ts';
 import { createRuntimeOutbox, type Outbox, type OutboxParts } from '../shared/outbox/outbox.ts';
-import { withStreamDefaults } from './stream-store.ts';
 
 /**
  * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but
@@ -15,5 +14,5 @@ import { withStreamDefaults } from './stream-store.ts';
  */
 export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outbox<Transaction> {
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
-  return createRuntimeOutbox<Transaction>(withStreamDefaults(parts));
+  return createRuntimeOutbox<Transaction>(parts);
 }

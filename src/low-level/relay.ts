@@ -7,7 +7,6 @@ import {
   startRuntimeRelay,
 } from '../shared/outbox/relay.ts';
 import type { RelayParts } from '../shared/outbox/relay-turns.ts';
-import { withStreamDefaults } from './stream-store.ts';
 
 /**
  * Creates a relay, which publishes the outbox entries left by transactions and crashed publishers.
@@ -53,10 +52,4 @@ export function startRelay(
 }
 
 const checkedRelayParts = <Parts extends RelayParts>(parts: Parts) =>
-  withStreamDefaults(
-    checkedParts('a relay', parts, {
-      streams: 'streams',
-      leases: 'records',
-      publisher: 'publisher',
-    }),
-  );
+  checkedParts('a relay', parts, { streams: 'streams', leases: 'records', publisher: 'publisher' });

@@ -57,18 +57,31 @@ export function memoryFifoStore(
       .filter((parked) => parked.consumer === consumer && parked.stream === stream)
       .filter(({ epoch, seq }) => (epoch - from.epoch || seq - from.seq) >= 0)
       .sort((a, b) => a.epoch - b.epoch || a.seq - b.seq)[0];
+  const watchers = new Set<() => void>();
+  const notify = () => {
+    for (const report of watchers) queueMicrotask(report);
+  };
   return {
     get: cursors.get,
     put: cursors.put,
+    watchParked(consumer, onChange) {
+      const report = () =>
+        watchers.has(report) && onChange(park.values().some((one) => one.consumer === consumer));
+      watchers.add(report);
+      notify();
+      return () => void watchers.delete(report);
+    },
     async park(parked) {
       const there = park.get(keyOf(parked));
       // Store a new object, so that the version changes even if the message was already parked.
       park.set(keyOf(parked), { ...(there ?? parked) });
+      notify();
       return there?.message;
     },
     async unpark(place, seen) {
       const there = park.get(keyOf(place));
       if (there && (seen === undefined || seen === versionOf(there))) park.delete(keyOf(place));
+      notify();
     },
     async look(cursorKey, place) {
       const cursor = await cursors.get(cursorKey);
@@ -91,6 +104,7 @@ export function memoryFifoStore(
         if ('version' in result) {
           for (const place of change.unpark) park.delete(keyOf(place));
           if (change.park) park.set(keyOf(change.park), change.park);
+          notify();
         }
         return result;
       },

@@ -170,8 +170,7 @@ export const skippingNext =
       await deadLetters.publish(parked, { kind: 'deadLetter', reason: 'skipped', detail });
       unpark.push(position);
       // If the command dies after its write, a sweep finds the stream through the next message.
-      const after = { ...position, seq: seq + 1 };
-      const next = store.lowestFrom ? await store.lowestFrom(after) : after;
+      const next = await store.lowestFrom({ ...position, seq: seq + 1 });
       if (next) await store.postpone(next, system.clock.nowMs());
     }
     return skippedNext(claimed, writeId);

@@ -1,6 +1,6 @@
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { checkedParts } from '../../shared/core/guards.ts';
 import { attribute, streamSourceOf } from '../../shared/core/message.ts';
-import { withGuardedObservers } from '../../shared/core/observers.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import {
   type Cursor,
@@ -97,7 +97,7 @@ const refused = (reason: string): CommandOutcome => ({ kind: 'refused', reason }
  * `await createFifoCommands({ consumer: 'billing', store, system, log, deadLetters }).skip('order-17', 4)`
  */
 export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
-  const context = commandContextOf(withGuardedObservers(parts));
+  const context = commandContextOf(checkedParts('createFifoCommands', parts, { store: 'fifo' }));
   const { consumer, store } = context;
   const { statusNow, blocked } = createStatusReader(context);
   const noCursor = (stream: string) => `stream ${stream} has no cursor for consumer ${consumer}`;

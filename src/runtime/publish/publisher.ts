@@ -12,8 +12,8 @@ import { FreedStreamError, OtherTopicError } from '../../shared/outbox/numbering
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
 import {
   createRuntimeSequencer,
-  type RuntimeSequencerParts,
   type Sequenced,
+  type SequencerParts,
 } from '../../shared/outbox/sequencer.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -57,7 +57,7 @@ export function createPublishing<Transaction>(
   const outbox = lazy(async () => {
     const store = await context.store();
     await startRelay();
-    const parts: RuntimeSequencerParts<Transaction> = {
+    const parts: SequencerParts<Transaction> = {
       streams: store.streams,
       publisher: sharedPublisher(publisher, clock),
       system,

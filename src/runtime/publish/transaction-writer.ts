@@ -151,7 +151,7 @@ export function createTransactionWriter<Transaction>(
     }
     if (keptEntries.length > 0)
       await allEnded(
-        keptEntries.map(async (entry) => streams.setWithin(transaction, delayedIdOf(entry), entry)),
+        keptEntries.map((entry) => streams.setWithin(transaction, delayedIdOf(entry), entry)),
       );
     const written = later ? await later.write(transaction, requests, checkOwn !== undefined) : [];
     return { published, written };

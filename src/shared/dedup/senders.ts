@@ -75,7 +75,7 @@ export function recordIdsOf(
 /** The dedup records of an open transaction. */
 type OpenRecords = {
   marker(documentId: string): Promise<Stored<DedupRecord> | undefined>;
-  mark(documentId: string, record: DedupRecord, keepMs: number): unknown;
+  mark(documentId: string, record: DedupRecord, keepMs: number): Promise<unknown>;
 };
 
 /**

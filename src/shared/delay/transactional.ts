@@ -61,7 +61,7 @@ export interface DelayTransactions<Transaction> {
     markId: string,
     dueAtMs: number,
     release?: ReleaseTarget,
-  ): void | PromiseLike<void>;
+  ): Promise<void>;
   /** Stores large bodies in the transaction, for a store that would otherwise need a second connection. */
   payloadsWithin?(transaction: Transaction): PayloadStore;
   /**

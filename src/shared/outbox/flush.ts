@@ -7,8 +7,8 @@ import {
   emptyTurn,
   entriesAtOnce,
   publishClaimed,
+  type RelayParts,
   type RelayTurn,
-  type RuntimeRelayParts,
   resolveRelayParts,
   streamsAtOnce,
 } from './relay-turns.ts';
@@ -49,7 +49,7 @@ const claimWaitMs = 5_000;
  * entries complete; `one` flushes one stream
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; REFUSED if a topic permanently rejected a message
  */
-export function createOutboxFlush(given: RuntimeRelayParts, own: OwnEntries) {
+export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
   const parts = resolveRelayParts(given);
   const { streams, relayLeaseMs } = parts;
   const { clock } = parts.system;

@@ -18,7 +18,7 @@ import {
   withUnpublished,
 } from './decide-source.ts';
 import { outboxOptions } from './options.ts';
-import type { CompleteStreamStore } from './store.ts';
+import type { StreamStore } from './store.ts';
 
 /** The record that names a database (**wire**, protocol 3.14). */
 type OriginRecord = LeaseFields & {
@@ -50,7 +50,7 @@ export interface OriginReads<Transaction> {
 
 /** The parts of a store that know which messages of a stream are late. */
 export type SourceStores<Transaction> = {
-  readonly streams: CompleteStreamStore<Transaction>;
+  readonly streams: StreamStore<Transaction>;
   readonly streamRecords: OriginReads<Transaction>;
 };
 

@@ -1,5 +1,5 @@
 import { attribute, type Message } from '../core/message.ts';
-import type { PendingEntry, StreamStore, WithCompleteStreams } from './store.ts';
+import type { PendingEntry, StreamStore } from './store.ts';
 
 /**
  * Stores the message of an entry as a dead letter. It is safe to repeat.
@@ -60,10 +60,7 @@ const pageSize = 20;
  * Does the same for entries that an earlier version or the low-level API has ended.
  * @returns their number
  */
-export async function convertRejected(
-  parts: WithCompleteStreams<RejectedParts>,
-  signal?: AbortSignal,
-): Promise<number> {
+export async function convertRejected(parts: RejectedParts, signal?: AbortSignal): Promise<number> {
   const seen = new Set<string>();
   while (parts.keepRejected && !signal?.aborted) {
     const page = await parts.streams.rejected(pageSize);

@@ -28,13 +28,7 @@ import {
   requestsOf,
 } from './publishing.ts';
 import { endRejected, type KeepsRejected } from './rejected.ts';
-import {
-  type PendingEntry,
-  relayLeaseKeepMs,
-  relayLeaseOf,
-  type StreamStore,
-  type WithCompleteStreams,
-} from './store.ts';
+import { type PendingEntry, relayLeaseKeepMs, relayLeaseOf, type StreamStore } from './store.ts';
 
 export type RelayParts = {
   readonly streams: StreamStore;
@@ -45,13 +39,11 @@ export type RelayParts = {
   readonly options?: Partial<Options<typeof outboxOptions>>;
 };
 
-export type RuntimeRelayParts = WithCompleteStreams<RelayParts>;
-
 /**
  * Resolves a relay's options and wraps its ports. Store calls need timeouts: the lease keeps being
  * renewed, so a hung call would hold its stream forever.
  */
-export function resolveRelayParts(given: RuntimeRelayParts & KeepsRejected) {
+export function resolveRelayParts(given: RelayParts & KeepsRejected) {
   const options = readOptions(outboxOptions, given.options);
   const system = withStoreClock(given.streams, given.system);
   const streams = withStoreTimeouts(given.streams, system.clock, options.storeTimeoutMs);
@@ -343,10 +335,7 @@ export async function relayUnordered(
   const accepts = ({ id, entry }: PendingEntry) =>
     !denials?.has(entry.topic) && !headStart?.appliesTo(entry) && !locked.has(id) && !isTaken(id);
   for (let tries = 0; tries < claimTries && !turn.isLeft && !signal.aborted; ) {
-    // A user's store may ignore the filter.
-    const due = (await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts, fromMs)).filter(
-      accepts,
-    );
+    const due = await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts, fromMs);
     if (due.length === 0) break;
     const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);
     if (!claimed) {
@@ -412,7 +401,7 @@ function noteDenial(
 
 /** Logs, stores and counts a publish failure. @returns the entry's back-off, or 0 if it is dead */
 async function noteFailure(
-  parts: RuntimeRelayParts & KeepsRejected,
+  parts: RelayParts & KeepsRejected,
   pending: PendingEntry,
   error: unknown,
   turn: RelayTurn,

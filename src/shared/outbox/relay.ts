@@ -18,8 +18,8 @@ import { slowMs } from './publishing.ts';
 import {
   createStreamRelay,
   emptyTurn,
+  type RelayParts,
   type RelayTurn,
-  type RuntimeRelayParts,
   relayUnordered,
   resolveRelayParts,
   streamsAtOnce,
@@ -43,7 +43,7 @@ const counterRetryMs = 30_000;
 
 /** Returns a function that runs one pass of a relay. `createRelay` is its public form. */
 export function createRuntimeRelay(
-  parts: RuntimeRelayParts,
+  parts: RelayParts,
 ): (how?: { readonly signal?: AbortSignal }) => Promise<RelayPass> {
   const { round } = createRounds(parts);
   return async ({ signal } = {}) => {
@@ -91,7 +91,7 @@ type RunningRelayOptions = {
  * @param fleet makes the relay share its work with the other relays of the database
  */
 export function startRuntimeRelay(
-  parts: RuntimeRelayParts & RunningRelayOptions,
+  parts: RelayParts & RunningRelayOptions,
   fleet?: { readonly alwaysListens: boolean; readonly watchLease: WatchRecord },
 ): RuntimeRelay {
   const { streams, leases, log, onPass } = parts;
@@ -157,7 +157,7 @@ export function startRuntimeRelay(
  * counter would cost one too.
  */
 function createCounterWatch(
-  streams: RuntimeRelayParts['streams'],
+  streams: RelayParts['streams'],
   clock: Clock,
 ): { readonly watch: DueWork['watch']; stop(): void } {
   let stopCounters: (() => void) | undefined;
@@ -203,7 +203,7 @@ function createCounterWatch(
  *   `atWork`, the turns that are still running
  */
 function createRounds(
-  given: RuntimeRelayParts,
+  given: RelayParts,
   own?: OwnOutbox,
   onOwnTurn: (turn: RelayTurn) => void = () => {},
 ) {

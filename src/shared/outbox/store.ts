@@ -76,8 +76,8 @@ export type SequenceRange = {
  * database's transaction type.
  */
 export interface StreamStore<Transaction = unknown> {
-  /** The store's wall clock, which decides when entries are due. Defaults to the local clock. */
-  readonly nowMs?: () => number;
+  /** The store's wall clock, which decides when entries are due. */
+  readonly nowMs: () => number;
   /**
    * Reads the counter and the entries for the keys, in the given order, in one snapshot.
    * @throws STORE_UNAVAILABLE; RECORD_UNREADABLE if the counter is invalid
@@ -97,11 +97,11 @@ export interface StreamStore<Transaction = unknown> {
     numbering: Numbering,
   ): Promise<{ counter: Counter; version: Version } | undefined>;
   /**
-   * The queue for the toolkit's calls in the current attempt of a transaction, if the store can
-   * make the commit wait for it. Without it the calls are queued by transaction object, and a
-   * caller must await them before it commits.
+   * The queue for the toolkit's calls in the current attempt of a transaction.
+   * @returns `undefined` if the store cannot make the commit wait for a queue. The calls are then
+   * queued by transaction object, and a caller must await them before it commits
    */
-  callsIn?(transaction: Transaction): TransactionCalls | undefined;
+  callsIn(transaction: Transaction): TransactionCalls | undefined;
   /**
    * `look` as a read of the transaction, which sees what `appendWithin` has written in it.
    * @throws what the transaction throws, RECORD_UNREADABLE
@@ -112,11 +112,10 @@ export interface StreamStore<Transaction = unknown> {
     group: readonly Pick<Unnumbered, 'key'>[],
   ): ReturnType<StreamStore['look']>;
   /**
-   * `append` as writes of the transaction. Entries are due from the commit on. It may return a
-   * promise, which callers must await. Calls for several streams may overlap, as may those of
-   * `lookWithin` and `setWithin`.
+   * `append` as writes of the transaction. Entries are due from the commit on. Calls for several
+   * streams may overlap, as may those of `lookWithin` and `setWithin`.
    */
-  appendWithin(transaction: Transaction, stream: string, numbering: Numbering): void;
+  appendWithin(transaction: Transaction, stream: string, numbering: Numbering): Promise<void>;
   /** `readClock`, for a store that would otherwise need a second connection. */
   readClockWithin?(transaction: Transaction): Promise<number>;
   /** The probable state of a counter, for `tryAppendWithin`. It sends no request. */
@@ -134,10 +133,10 @@ export interface StreamStore<Transaction = unknown> {
   ): Promise<'written' | Awaited<ReturnType<StreamStore['look']>> | undefined>;
   /**
    * Writes an entry without a stream in the transaction, replacing any of the same id; due from the
-   * commit on. It may return a promise too. A store with `readClock` is also given entries of a
-   * stream that has no counter, which `pending` and `dueStreams` find like any other.
+   * commit on. It is also given entries of a stream that has no counter, which `pending` and
+   * `dueStreams` find like any other.
    */
-  setWithin(transaction: Transaction, id: string, entry: Entry): void;
+  setWithin(transaction: Transaction, id: string, entry: Entry): Promise<void>;
   /**
    * Marks entries as published, checking only a mark's own `version`. Removes the body unless
    * `keepBody` is set, and keeps the entry for `keepMs`.
@@ -147,16 +146,15 @@ export interface StreamStore<Transaction = unknown> {
   find(stream: string, epoch: number, seq: number): Promise<Entry | undefined>;
   /**
    * The lowest entries of a range, in order; `keptAttributesOf` each is known. An entry that the
-   * counter carries is pending. Without this and `readClock`, a consumer waits for every sequence
-   * number.
+   * counter carries is pending.
    * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
    */
-  history?(range: SequenceRange, limit: number): Promise<readonly DatedEntry[]>;
+  history(range: SequenceRange, limit: number): Promise<readonly DatedEntry[]>;
   /**
    * Reads the store's clock, precisely enough to order it with every write.
    * @throws STORE_UNAVAILABLE
    */
-  readClock?(): Promise<number>;
+  readClock(): Promise<number>;
   /**
    * The streams after `after` that have entries due at `nowMs`, and `''` if entries without a
    * stream are due. A stream's backlog must not hide other streams or cost more than one page of
@@ -198,11 +196,8 @@ export interface StreamStore<Transaction = unknown> {
     accepts?: (pending: PendingEntry) => boolean,
     fromMs?: number,
   ): Promise<readonly PendingEntry[]>;
-  /**
-   * The pending entries without a stream among these ids, due or not. Without it, a flush reads all
-   * pending entries.
-   */
-  pendingUnordered?(ids: readonly string[]): Promise<readonly PendingEntry[]>;
+  /** The pending entries without a stream among these ids, due or not. */
+  pendingUnordered(ids: readonly string[]): Promise<readonly PendingEntry[]>;
   /**
    * Atomically counts an attempt for each entry and postpones it until `nextAttemptAtMs`.
    * @returns the updated entries, except those locked by another transaction. If any entry has
@@ -221,7 +216,7 @@ export interface StreamStore<Transaction = unknown> {
     change: { state: 'dead'; message?: null } | Pick<Entry, 'attempts' | 'nextAttemptAtMs'>,
   ): Promise<void>;
   /** Dead entries that still have their bodies. */
-  rejected?(limit: number): Promise<readonly PendingEntry[]>;
+  rejected(limit: number): Promise<readonly PendingEntry[]>;
   /**
    * Reports the earliest due time at or after `fromMs` among pending entries, immediately and on
    * each change; `undefined` if there is none. A store whose transactions may commit long after
@@ -234,23 +229,6 @@ export interface StreamStore<Transaction = unknown> {
     onError: (error: unknown) => void,
   ): () => void;
 }
-
-/**
- * A stream store with the optional members that both databases implement. The low-level API adds
- * defaults to a store that lacks them.
- */
-export type CompleteStreamStore<Transaction = unknown> = StreamStore<Transaction> &
-  Required<
-    Pick<
-      StreamStore<Transaction>,
-      'nowMs' | 'callsIn' | 'history' | 'readClock' | 'pendingUnordered' | 'rejected'
-    >
-  >;
-
-/** The parts of an outbox, relay or sequencer, with a complete store. */
-export type WithCompleteStreams<Parts, Transaction = unknown> = Parts & {
-  readonly streams: CompleteStreamStore<Transaction>;
-};
 
 export const relayLeaseKeepMs = 86_400_000;
 

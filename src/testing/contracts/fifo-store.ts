@@ -79,9 +79,8 @@ export function fifoStoreContract(
     assertStored(await store.ahead(at(8), 1), [message]);
   });
 
-  test('watchParked, if implemented, reports the first parked message of a consumer', async () => {
+  test('watchParked reports the first parked message of a consumer', async () => {
     const { store, consumer, at } = await begin();
-    if (!store.watchParked) return;
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const seen: boolean[] = [];
     const onChange = (isAnyParked: boolean) => {
@@ -289,16 +288,14 @@ export function fifoStoreContract(
     assert.deepEqual(await due(), ['a 2', 'c 2']);
   });
 
-  test('lowest orders parked messages by epoch and then by sequence number', async () => {
+  test('lowest and lowestFrom order parked messages by epoch and then by sequence number', async () => {
     const { store, consumer, at } = await begin();
     const older = at(11, { epoch: 99 });
     for (const place of [at(10), at(9), older]) await store.park(parkedAt(place));
     assertPlace(await store.lowest(consumer, 's'), older);
-    if (store.lowestFrom) {
-      assertPlace(await store.lowestFrom(at(12, { epoch: 99 })), at(9));
-      assertPlace(await store.lowestFrom(at(10)), at(10));
-      assert.equal(await store.lowestFrom(at(11)), undefined);
-    }
+    assertPlace(await store.lowestFrom(at(12, { epoch: 99 })), at(9));
+    assertPlace(await store.lowestFrom(at(10)), at(10));
+    assert.equal(await store.lowestFrom(at(11)), undefined);
     await store.unpark(older);
     assertPlace(await store.lowest(consumer, 's'), at(9));
   });

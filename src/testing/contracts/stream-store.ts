@@ -152,9 +152,8 @@ export function streamStoreContract<Transaction>(
     }
   });
 
-  test('a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock', async () => {
+  test('history lists a range in order, with attributes and with times by the store’s clock', async () => {
     const { streams } = await numbered(['a', 'b', 'c', 'd']);
-    if (!streams.history || !streams.readClock) return;
     const betweenMs = await streams.readClock();
     const entry = entryOf('b', 2);
     await streams.markPublished([{ id: entryIdOf(entry), entry, messageId: 'm' }], keepMs);
@@ -279,7 +278,7 @@ export function streamStoreContract<Transaction>(
     const { streams, transact } = await unordered(['a']);
     const message = { data: Buffer.from('changed'), attributes: {} };
     const id = first(await streams.dueUnordered(endOfTimeMs, 10)).id;
-    await transact(async (transaction) =>
+    await transact((transaction) =>
       streams.setWithin(transaction, id, { ...unorderedOf('a'), message }),
     );
     const due = await streams.dueUnordered(endOfTimeMs, 10);
@@ -287,9 +286,8 @@ export function streamStoreContract<Transaction>(
     assertStored(first(due).entry.message, message);
   });
 
-  test('a store with readClock finds the entries of a stream without a counter, in order', async () => {
+  test('pending and dueStreams find the entries of a stream without a counter, in order', async () => {
     const { streams, transact } = await open();
-    if (!streams.readClock) return;
     const epoch = Math.round((await streams.readClock()) * 1_000);
     await transact(async (transaction) => {
       await streams.setWithin(transaction, 'first', {
@@ -311,14 +309,28 @@ export function streamStoreContract<Transaction>(
     assert.deepEqual(due, ['s']);
   });
 
-  test('if dueUnordered supports a filter, rejected entries do not count towards the limit', async () => {
+  test('entries that the filter of dueUnordered refuses are left out, and do not count towards the limit', async () => {
     const { streams } = await unordered(['a', 'b', 'c']);
-    let isAsked = false;
-    const due = await streams.dueUnordered(endOfTimeMs, 1, ({ entry }) => {
-      isAsked = true;
-      return entry.key === 'c';
-    });
-    assert.deepEqual(keysOf(due), [isAsked ? 'c' : 'a']);
+    const due = await streams.dueUnordered(endOfTimeMs, 1, ({ entry }) => entry.key === 'c');
+    assert.deepEqual(keysOf(due), ['c']);
+  });
+
+  test('pendingUnordered returns the pending entries among the ids, even before they are due', async () => {
+    const { streams } = await unordered(['a', 'b', 'c']);
+    const [a, b] = await streams.dueUnordered(endOfTimeMs, 10);
+    assert.ok(a && b, 'entries are missing');
+    await streams.markPublished([{ ...a, messageId: 'm' }], keepMs);
+    await streams.note(b, { attempts: 1, nextAttemptAtMs: endOfTimeMs });
+    assert.deepEqual(keysOf(await streams.pendingUnordered([a.id, b.id, 'absent'])), ['b']);
+  });
+
+  test('rejected returns the dead entries that still have their bodies', async () => {
+    const { streams } = await numbered(['a', 'b', 'c']);
+    const [a, b] = await streams.pending('s', 10);
+    assert.ok(a && b, 'entries are missing');
+    await streams.note(a, { state: 'dead', message: null });
+    await streams.note(b, { state: 'dead' });
+    assert.deepEqual(keysOf(await streams.rejected(10)), ['b']);
   });
 
   test('watch reports when the next entry is due, at once and after a change', async () => {

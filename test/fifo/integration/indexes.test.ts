@@ -23,7 +23,7 @@ const queries: Record<string, (store: FifoStore) => Promise<unknown>> = {
     store.ahead({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, 10),
   'the lowest of a stream': (store) => store.lowest('c', 's'),
   'the lowest after a gap': async (store) =>
-    store.lowestFrom?.({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }),
+    store.lowestFrom({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }),
   'what is due': async (store) => {
     await store.park(
       parkedFor({ consumer: 'c', stream: 's', epoch: 1, seq: 2 }, testMessage(), 'early', 0, 0),

@@ -2,7 +2,6 @@ import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { startRelay } from '../../../src/low-level/relay.ts';
-import { withStreamDefaults } from '../../../src/low-level/stream-store.ts';
 import { type StreamStore, unorderedIdOf } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';

@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Message } from '../../../src/shared/core/message.ts';
 import { convertRejected, endRejected } from '../../../src/shared/outbox/rejected.ts';
-import type { CompleteStreamStore, PendingEntry } from '../../../src/shared/outbox/store.ts';
+import type { PendingEntry, StreamStore } from '../../../src/shared/outbox/store.ts';
 
 const entryWith = (id: string, message: unknown) =>
   ({ id, version: '1', entry: { topic: 't', key: id, epoch: 1, seq: 1, message } }) as PendingEntry;
@@ -11,7 +11,7 @@ function outboxOf(entries: PendingEntry[]) {
   const streams = {
     rejected: async (limit: number) => entries.slice(0, limit),
     note: async (pending: PendingEntry) => void entries.splice(entries.indexOf(pending), 1),
-  } as unknown as CompleteStreamStore;
+  } as unknown as StreamStore;
   return { letters, streams, keepRejected: async (one: Message) => void letters.push(one) };
 }
 

@@ -142,6 +142,8 @@ const only = <Port extends object>(
 
 export const sqlStreams = only<StreamStore<SqlTransaction>>(
   {
+    nowMs: () => 0,
+    callsIn: () => undefined,
     async lookWithin(transaction, stream, group) {
       const counter = await transaction.get<Counter>(`counter/${stream}`);
       const entries = await Promise.all(
@@ -158,7 +160,22 @@ export const sqlStreams = only<StreamStore<SqlTransaction>>(
     },
     setWithin: (transaction, id, entry) => transaction.set(`entry/${id}`, entry),
   },
-  ['look', 'append'],
+  [
+    'readClock',
+    'look',
+    'append',
+    'markPublished',
+    'find',
+    'history',
+    'dueStreams',
+    'pending',
+    'dueUnordered',
+    'pendingUnordered',
+    'claimUnordered',
+    'note',
+    'rejected',
+    'watch',
+  ],
 );
 
 export const sqlDelayTransactions = only<DelayTransactions<SqlTransaction>>(

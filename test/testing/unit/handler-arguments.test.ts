@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { InboxContext, TransactionHandler } from '../../../src/entry/index.ts';
+import type { TransactionHandler } from '../../../src/entry/index.ts';
 import { testContext, testMessage } from '../../../src/testing/doubles.ts';
 
 test('testMessage builds what a subscribe handler receives', () => {
@@ -39,13 +39,9 @@ test('testContext records what a transaction handler sends', async () => {
   expect(context.sent).toEqual([{ topic: 'invoices', json: 2 }]);
 });
 
-test('testContext completes an InboxContext', async () => {
-  const old: InboxContext<never> = {
-    signal: AbortSignal.abort(),
-    transaction: {} as never,
-    send: async () => ({ key: 'own' }),
-  };
-  expect(await invoice(testMessage(), testContext(old))).toBe('own');
+test('testContext keeps a send that it is given', async () => {
+  const context = testContext({ send: async () => ({ key: 'own' }) });
+  expect(await invoice(testMessage(), context)).toBe('own');
 });
 
 test('the fields of testMessage override the attributes of a copied message', () => {

@@ -7,7 +7,6 @@ import type { Clock } from '../../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import { type Cursor, isSmall } from '../../fifo/cursor.ts';
 import {
-  type CompleteFifoStore,
   type CursorProgress,
   type FifoStore,
   type Parked,
@@ -60,15 +59,6 @@ export function firestoreFifoStore(
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): FifoStore {
-  return firestoreCompleteFifoStore(db, clock, prefix);
-}
-
-/** `firestoreFifoStore` with the type that the runtime requires. */
-export function firestoreCompleteFifoStore(
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): CompleteFifoStore {
   const collection = `${prefix}ptk-cursors`;
   const cursors = db.collection(collection);
   const known = createKnownRecords<Cursor>(isSmall);

@@ -12,7 +12,6 @@ import {
   type Numbering,
 } from '../../outbox/decide.ts';
 import {
-  type CompleteStreamStore,
   type DatedEntry,
   delayedIdOf,
   delayedKeepMs,
@@ -97,15 +96,6 @@ export function firestoreStreamStore(
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): StreamStore<Transaction> {
-  return firestoreCompleteStreamStore(db, clock, prefix);
-}
-
-/** `firestoreStreamStore` with the type that the runtime requires. */
-export function firestoreCompleteStreamStore(
-  db: Firestore,
-  clock: Pick<Clock, 'nowMs'>,
-  prefix: string,
-): CompleteStreamStore<Transaction> {
   withWorkarounds(db);
   const { nowMs: storeMs, aheadMs, asked } = streamClockOf(db, clock);
   const calls = sharedCallsOf(db, clock);
@@ -214,7 +204,7 @@ export function firestoreCompleteStreamStore(
       };
     },
 
-    appendWithin(transaction, stream, { counter, expected, entries }: Numbering) {
+    async appendWithin(transaction, stream, { counter, expected, entries }: Numbering) {
       const { write } = firestoreAttemptOf(transaction);
       const unchanged = () => unchangedSince(db, expected);
       write({
@@ -230,7 +220,7 @@ export function firestoreCompleteStreamStore(
       }
     },
 
-    setWithin(transaction, id, entry) {
+    async setWithin(transaction, id, entry) {
       // `create` would need a read, or fail the user's transaction if a key is reused after it has
       // expired.
       firestoreAttemptOf(transaction).write({

@@ -44,7 +44,7 @@ export function firestoreDelayTransactions(
         };
       });
     },
-    setWithin(transaction, record, markId, dueAtMs, release) {
+    async setWithin(transaction, record, markId, dueAtMs, release) {
       const named = release && { release: releaseIn(release) };
       const key = ledgerKeyOf(record.id);
       const { write } = firestoreAttemptOf(transaction);

@@ -3,8 +3,8 @@ import { encodeName, hash, type Message } from '../../core/message.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
 import {
-  type CompleteFifoStore,
   type CursorWrite,
+  type FifoStore,
   type Parked,
   parkedId,
   parkedIdsFrom,
@@ -72,7 +72,7 @@ function unparkingEach({ parked }: Tables, writes: readonly UnparkingWrite[]): S
  * Cursors in the table `cursors`, and waiting messages in `parked`, whose due time is the column
  * `due_at`.
  */
-export function postgresFifoStore(server: Server, tables: Tables): CompleteFifoStore {
+export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   const { run } = server;
   const { cursors, parked } = tables;
   const createParked = sharePuts(server, parked);

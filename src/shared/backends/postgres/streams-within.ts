@@ -2,12 +2,7 @@ import { BoundedCache } from '../../core/bounded-cache.ts';
 import { ToolkitError } from '../../core/errors.ts';
 import type { Numbering } from '../../outbox/decide.ts';
 import { type Counter, type CounterState, counterFault, type Entry } from '../../outbox/decide.ts';
-import {
-  type CompleteStreamStore,
-  delayedIdOf,
-  delayedKeepMs,
-  entryIdOf,
-} from '../../outbox/store.ts';
+import { delayedIdOf, delayedKeepMs, entryIdOf, type StreamStore } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import { counterIdOf } from './append.ts';
 import type { Queryable, Row } from './connection/driver.ts';
@@ -39,7 +34,7 @@ const rememberedCounters = 10_000;
 const epochErrorMs = 1_000;
 
 type StreamsWithin = Pick<
-  CompleteStreamStore<Queryable>,
+  StreamStore<Queryable>,
   | 'callsIn'
   | 'lookWithin'
   | 'appendWithin'

@@ -2,9 +2,9 @@ import { BoundedCache } from '../../core/bounded-cache.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import { type Entry, orderingStreamOf, type Position } from '../../outbox/decide.ts';
 import {
-  type CompleteStreamStore,
   type PendingEntry,
   type SequenceRange,
+  type StreamStore,
   untilUnreadable,
 } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
@@ -53,10 +53,7 @@ export function entriesIn(
 }
 
 /** Counters in the table `streams`, and entries in `outbox`. */
-export function postgresStreamStore(
-  server: Server,
-  tables: Tables,
-): CompleteStreamStore<Queryable> {
+export function postgresStreamStore(server: Server, tables: Tables): StreamStore<Queryable> {
   const { run, clock } = server;
   const { streams, outbox } = tables;
 

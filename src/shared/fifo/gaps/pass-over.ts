@@ -240,7 +240,7 @@ export function createPassOver(
   const hasMisplaced = async (arrived: StreamPosition, from: number, origin: string) => {
     const stream = publishedNameOf(arrived.stream);
     if (stream === arrived.stream) return false;
-    const position = await store.lowestFrom?.({ ...arrived, stream, seq: from });
+    const position = await store.lowestFrom({ ...arrived, stream, seq: from });
     if (position?.epoch !== arrived.epoch || position.seq >= arrived.seq) return false;
     const [message] = await store.ahead(position, 1);
     return message === undefined || streamSourceOf(message)?.origin === origin;

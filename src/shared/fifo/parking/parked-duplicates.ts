@@ -2,7 +2,6 @@ import { BoundedCache } from '../../core/bounded-cache.ts';
 import { rethrowUnless, textOf } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
-import { warnOnce } from '../../core/warn-once.ts';
 import { decideExtension } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { recordIdsOf } from '../../dedup/senders.ts';
@@ -49,11 +48,6 @@ export function createDuplicateCheck(layer: FifoLayer) {
 
   const extendAll = async ({ position: lowest, cursor }: Lowest, { mayContinue }: WorkLimit) => {
     const { stream } = lowest;
-    if (!store.lowestFrom)
-      warnOnce(
-        log,
-        'a duplicate that is parked behind a gap may outlast its dedup record and run again: implement lowestFrom in the FifoStore',
-      );
     let next: StreamPosition | undefined = checks.get(stream)?.next ?? lowest;
     const atMs = clock.nowMs();
     try {
@@ -63,7 +57,7 @@ export function createDuplicateCheck(layer: FifoLayer) {
           page.map((message) => extend(message, cursor?.record.round).catch(skipUnreadable)),
         );
         const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
-        next = page.length === pageSize ? end : await store.lowestFrom?.(end);
+        next = page.length === pageSize ? end : await store.lowestFrom(end);
       }
     } catch (error) {
       log.warn({ stream, reason: textOf(error) }, 'parked messages not checked for duplicates');

@@ -109,7 +109,7 @@ async function lowestArrived(
   position: StreamPosition,
   from: number,
 ) {
-  const parked = await store.lowestFrom?.({ ...position, seq: from });
+  const parked = await store.lowestFrom({ ...position, seq: from });
   return Math.min(
     parked?.epoch === position.epoch ? parked.seq : position.seq,
     deliveries.lowestAfter({ ...position, seq: from - 1 }) ?? position.seq,

@@ -30,8 +30,7 @@ async function lowestParkedAhead(
   { consumer, stream }: ConsumerStream,
   { epoch, last }: Cursor,
 ) {
-  const next = { consumer, stream, epoch, seq: last + 1 };
-  const parked = await (store.lowestFrom?.(next) ?? store.lowest(consumer, stream));
+  const parked = await store.lowestFrom({ consumer, stream, epoch, seq: last + 1 });
   return parked?.epoch === epoch ? parked.seq : undefined;
 }
 
@@ -110,7 +109,7 @@ export async function confirmNewEpoch(
 ): Promise<Message | 'later' | undefined> {
   const { store, system } = parts;
   const access = { ...parts, consumer: name.consumer };
-  const first = await store.lowestFrom?.({ ...name, epoch, seq: 1 });
+  const first = await store.lowestFrom({ ...name, epoch, seq: 1 });
   if (first?.epoch !== epoch) return undefined;
   const { cursor: current, parked } = await readParked(parts, first);
   const source = parked && streamSourceOf(parked);

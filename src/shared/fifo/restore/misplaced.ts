@@ -100,12 +100,12 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
      * the stream waits.
      */
     async fromLaterEpochs(waiting: StreamPosition, limit: WorkLimit): Promise<void> {
-      let position = await store.lowestFrom?.({ ...waiting, epoch: waiting.epoch + 1, seq: 0 });
+      let position = await store.lowestFrom({ ...waiting, epoch: waiting.epoch + 1, seq: 0 });
       while (position && limit.mayContinue()) {
         const { cursor, parked } = await readParked(layer, position);
         const name = parked && (await otherNameOf(layer, position, parked, cursor?.record));
         const isMoved = name !== undefined && (await toOtherName(position, limit));
-        position = await store.lowestFrom?.(
+        position = await store.lowestFrom(
           isMoved ? position : { ...position, epoch: position.epoch + 1, seq: 0 },
         );
       }
@@ -118,9 +118,7 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
       while (position && counts.unmoved < maxUnmoved && mayContinue()) {
         const isMoved = await move(position, (message) => redeliver(message, context));
         counts[isMoved ? 'moved' : 'unmoved'] += 1;
-        const next: StreamPosition = { ...position, seq: position.seq + 1 };
-        position = await (store.lowestFrom?.(next) ??
-          (isMoved ? store.lowest(consumer, name) : undefined));
+        position = await store.lowestFrom({ ...position, seq: position.seq + 1 });
       }
       return counts;
     },

@@ -10,10 +10,10 @@ import { refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
 import { endOfTimeMs, forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
 import { type Counter, isCounterOf } from '../../outbox/decide.ts';
 import { withLedger } from '../../outbox/decide-source.ts';
-import type { CompleteStreamStore } from '../../outbox/store.ts';
+import type { StreamStore } from '../../outbox/store.ts';
 import { type Cursor, cursorKeyOf, originOf } from '../cursor.ts';
 import { fifoOptions } from '../options.ts';
-import type { CompleteFifoStore } from '../store.ts';
+import type { FifoStore } from '../store.ts';
 import { asideNameOf, originPrefixOf, publishedNameOf } from '../stream-names.ts';
 import {
   type ExpiryRecord,
@@ -37,8 +37,8 @@ export const cursorExpiryOf = (consumer: string) =>
 
 type ExpiryStore<Transaction> = {
   readonly streamRecords: StreamRecords<Transaction>;
-  readonly streams: CompleteStreamStore<Transaction>;
-  readonly cursors: CompleteFifoStore;
+  readonly streams: StreamStore<Transaction>;
+  readonly cursors: FifoStore;
   readonly relayLeases: CoordinationStore;
 };
 

@@ -226,7 +226,7 @@ export function transactionalFifoWith<Transaction>(
         if (!step.isStale() || outcome.isAbandoned) stepRun.outcome = outcome;
         // A statement of the handler may still be running, so a savepoint cannot be restored.
         if (outcome.isAbandoned) throw rollback;
-        if (stepRun.outcome?.kind !== 'done' || !stepRun.job) await step.discard?.();
+        if (stepRun.outcome?.kind !== 'done' || !stepRun.job) await step.discard();
         return stepRun.outcome?.kind === 'done' ? outcome : undefined;
       });
       if (passed.length === 0 && performed[0]?.outcome) throw rollback;

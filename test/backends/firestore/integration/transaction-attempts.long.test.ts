@@ -7,7 +7,7 @@ import { createRequire } from 'node:module';
 import type * as firestore from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createOutbox } from '../../../../src/low-level/outbox.ts';
-import { firestoreCompleteStreamStore } from '../../../../src/shared/backends/firestore/streams.ts';
+import { firestoreStreamStore } from '../../../../src/shared/backends/firestore/streams.ts';
 import { firestoreBatchTransactions } from '../../../../src/shared/backends/firestore/transactions.ts';
 import { RolledBackError } from '../../../../src/shared/core/rolled-back.ts';
 import { planNumbers } from '../../../../src/shared/outbox/decide.ts';
@@ -30,7 +30,7 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
       ssl: false,
     });
     onTestFinished(() => db.terminate());
-    const streams = firestoreCompleteStreamStore(db, system.clock, '');
+    const streams = firestoreStreamStore(db, system.clock, '');
     const outbox = createOutbox({ streams, system });
     return {
       db,
@@ -140,7 +140,7 @@ test("a handler's failed attempt is rolled back although a call in it hangs", as
   const outcome = await firestoreBatchTransactions(db, system.clock).transact(
     [],
     async (_, transaction) => {
-      const streams = firestoreCompleteStreamStore(db, system.clock, '');
+      const streams = firestoreStreamStore(db, system.clock, '');
       call = callsIn(streams, transaction).run(() => hanging.promise);
       return undefined;
     },

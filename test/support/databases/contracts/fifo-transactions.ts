@@ -76,7 +76,7 @@ export function fifoTransactionsContract<Transaction>(
     const transacted = await transactions.transact(key, async (steps) => {
       for (const id of ids) {
         const one = await step(steps, id);
-        await (id.endsWith('left') ? one.discard?.() : one.keep());
+        await (id.endsWith('left') ? one.discard() : one.keep());
       }
       return done;
     });
@@ -90,7 +90,7 @@ export function fifoTransactionsContract<Transaction>(
       for (const id of ids) {
         const one = steps.begin();
         marks.push((await one.marker(id))?.record.runId);
-        await one.discard?.();
+        await one.discard();
       }
       return { cursor: cursorOf(3), expected: version, unpark: [] };
     });
@@ -135,7 +135,7 @@ export function fifoTransactionsContract<Transaction>(
         marker?.record.runId === id || second.isStale(),
         'the step missed an earlier write and is not stale',
       );
-      await second.discard?.();
+      await second.discard();
       return done;
     });
   });
