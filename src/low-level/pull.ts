@@ -1,4 +1,5 @@
 import { type PullParts, startSharedPull } from '../shared/backends/transports/pull.ts';
+import { checkedParts, checkHandler } from '../shared/core/guards.ts';
 
 export type Pull = {
   /**
@@ -26,5 +27,10 @@ export type Pull = {
  * after 60 s even if the handler continues.
  */
 export function startPull(parts: PullParts): Pull {
+  parts = checkedParts('startPull', parts, {
+    subscription: 'subscription',
+    deadLetters: 'deadLetters',
+  });
+  checkHandler('startPull', parts.handle);
   return { close: startSharedPull(parts).close };
 }

@@ -66,7 +66,8 @@ export function memoryFifoStore(
     put: cursors.put,
     watchParked(consumer, onChange) {
       const report = () =>
-        watchers.has(report) && onChange(park.values().some((one) => one.consumer === consumer));
+        watchers.has(report) &&
+        onChange([...park.values()].some((one) => one.consumer === consumer));
       watchers.add(report);
       notify();
       return () => void watchers.delete(report);

@@ -17,7 +17,6 @@ import type { OwnLease } from './worker-lease.ts';
 
 export type DedupParts = LayerParts &
   Effects &
-  RetryFacts &
   KeyRules & {
     readonly store: RecordStore<DedupRecord>;
     /**
@@ -69,7 +68,7 @@ export type KeyLayerOptions = Withdrawals & {
 export interface KeySteps
   extends Withdrawals,
     Pick<KeyLayerOptions, 'plan' | 'isExpiring' | 'closeDeadLetters'> {
-  readonly parts: DedupParts;
+  readonly parts: DedupParts & RetryFacts;
   readonly executor: Executor;
   readonly strategy: Strategy;
   readonly records: ReadingParts<DedupRecord>;

@@ -5,17 +5,20 @@ import type { IdempotencyKeyParts } from '../../../src/entry/express.ts';
 import type * as Main from '../../../src/entry/index.ts';
 import {
   createDedup,
+  createFifo,
   createPublisher,
   createRepair,
   createSequencer,
   system,
 } from '../../../src/entry/index.ts';
-import type { PullParts } from '../../../src/entry/pull.ts';
+import { type PullParts, startPull } from '../../../src/entry/pull.ts';
 import type { PushParts } from '../../../src/entry/push.ts';
 import type { RedisStoreOptions } from '../../../src/entry/redis.ts';
 import type { CloudTasksParts } from '../../../src/entry/tasks.ts';
 import type { TwoTierParts } from '../../../src/entry/two-tier.ts';
 import type { knownMembers } from '../../../src/shared/core/ignored-members.ts';
+import { keptDeadLetters, memoryFifoStore } from '../../../src/testing/doubles.ts';
+import { sqlStreams } from '../../support/fakes/sql-like-stores.ts';
 
 const unused = () => Promise.reject(new Error('unused'));
 const store = { get: unused, put: unused };
@@ -52,6 +55,27 @@ test.each([
   expect(texts).toEqual([expect.stringContaining(text)]);
 });
 
+test.each([
+  ['createDedup', 'retryFacts'],
+  ['createFifo', 'wake'],
+  ['createFifo', 'onHolds'],
+  ['createFifo', 'owns'],
+  ['createFifo', 'receives'],
+  ['startPull', 'extraStream'],
+  ['startPull', 'sweepsAtStart'],
+] as const)('%s refuses %s', (taker, name) => {
+  const parts = {
+    system,
+    log: warnings().log,
+    store: memoryFifoStore(system.clock),
+    deadLetters: keptDeadLetters(),
+    [name]: true,
+  };
+  expect(() => ({ createDedup, createFifo, startPull })[taker](parts as never)).toThrow(
+    `${taker} does not take ${name}; remove it`,
+  );
+});
+
 test('shared dependencies and undefined members cause no warning', () => {
   const { texts, log } = warnings();
   createDedup({
@@ -79,7 +103,7 @@ test('a draft with an unknown member is published, with a warning', async () => 
     deliverAt: new Date(),
   } as never);
   const sequencer = createSequencer({
-    streams: { look: unused, append: unused },
+    streams: { ...sqlStreams, look: unused, append: unused },
     publisher,
     system,
     log,
@@ -101,9 +125,7 @@ test('knownMembers lists every member of the parameter types', () => {
   expectTypeOf<
     | Unknown<'createDedup', Main.DedupParts>
     | Unknown<'createIdempotent', Main.IdempotentParts>
-    | Unknown<'createInbox', Main.InboxParts<unknown>>
     | Unknown<'createFifo', Main.FifoParts>
-    | Unknown<'createInboxFifo', Main.InboxFifoParts<unknown>>
     | Unknown<'createVersioned', Main.VersionedParts<object>>
     | Unknown<'twoTierRecordStore', TwoTierParts>
     | Unknown<'redisRecordStore', RedisStoreOptions>

@@ -2,7 +2,7 @@ import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { startRelay } from '../../../src/low-level/relay.ts';
-import { type StreamStore, unorderedIdOf } from '../../../src/shared/outbox/store.ts';
+import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing } from '../../support/setups/emulator-sequencing.ts';
@@ -21,6 +21,24 @@ class OwnStore implements Inner {
   constructor(inner: Inner) {
     this.#inner = inner;
     Object.freeze(this);
+  }
+  nowMs() {
+    return this.#inner.nowMs();
+  }
+  readClock() {
+    return this.#inner.readClock();
+  }
+  callsIn() {
+    return undefined;
+  }
+  history(...call: Parameters<Inner['history']>) {
+    return this.#inner.history(...call);
+  }
+  pendingUnordered(...call: Parameters<Inner['pendingUnordered']>) {
+    return this.#inner.pendingUnordered(...call);
+  }
+  rejected(...call: Parameters<Inner['rejected']>) {
+    return this.#inner.rejected(...call);
   }
   look(...call: Parameters<Inner['look']>) {
     return this.#inner.look(...call);
@@ -90,37 +108,10 @@ describe('a stream store without optional members', () => {
     await expect.poll(() => relay({ streams })().then(() => publisher.numbers())).toEqual([1, 2]);
   });
 
-  test('leaves it to the local clock when an entry is due', async () => {
-    const { streams, relay, addUnordered } = setUp();
-    const passAt = (offsetMs: number) => {
-      const clock = { ...system.clock, nowMs: () => system.clock.nowMs() + offsetMs };
-      return relay({ streams, system: { ...system, clock } })();
-    };
-    await addUnordered('a');
-    expect(await passAt(-60_000)).toMatchObject({ published: 0 });
-    expect(await passAt(60_000)).toMatchObject({ published: 1 });
-  });
-
   test('gives a running relay the entries of an outbox', async () => {
     const { streams, leases, publisher, entries, addUnordered } = setUp();
     onTestFinished(startRelay({ streams, leases, publisher, system, log: silentLog }).stop);
     await addUnordered('a');
     await expect.poll(entries).toMatchObject([{ key: 'a', state: 'published' }]);
   });
-
-  test('finds pending entries by their ids', async () => {
-    const { streams, addUnordered } = setUp();
-    await addUnordered('a', 'b');
-    const pending = await withStreamDefaults({ streams, system }).streams.pendingUnordered([
-      unorderedIdOf({ topic: 't', key: 'b' }, ''),
-    ]);
-    expect(pending).toMatchObject([{ entry: { key: 'b' } }]);
-  });
-});
-
-test('a stream store keeps the optional members that it has, and a complete store is not wrapped', () => {
-  const complete = sequencing(databases, system).streams();
-  expect(withStreamDefaults({ streams: complete, system }).streams).toBe(complete);
-  const { rejected: _, ...partial } = { ...complete, nowMs: () => 17 };
-  expect(withStreamDefaults({ streams: partial, system }).streams.nowMs()).toBe(17);
 });

@@ -77,7 +77,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'lists no stream that has no counter',
-    'a store with readClock finds the entries of a stream without a counter, in order',
+    'pending and dueStreams find the entries of a stream without a counter, in order',
     breaking(({ dueStreams, look }) => ({
       async *dueStreams(...args) {
         for await (const stream of dueStreams(...args))
@@ -87,7 +87,7 @@ const broken: Broken<UnderTest>[] = [
   ],
   [
     'ignores the limit of a history',
-    'a history, if the store has one, lists a range in order, with attributes and with times by the store’s clock',
+    'history lists a range in order, with attributes and with times by the store’s clock',
     breaking(({ history }) => ({ history: async (range) => (await history?.(range, 100)) ?? [] })),
   ],
   [
@@ -165,7 +165,7 @@ const broken: Broken<UnderTest>[] = [
           await appended;
           return lookWithin(...args);
         },
-        appendWithin(_, ...numbering) {
+        async appendWithin(_, ...numbering) {
           appended = append(...numbering);
         },
       };
@@ -182,8 +182,20 @@ const broken: Broken<UnderTest>[] = [
     }),
   ],
   [
+    'pendingUnordered leaves out entries that are not due',
+    'pendingUnordered returns the pending entries among the ids, even before they are due',
+    breaking(({ dueUnordered }) => ({
+      pendingUnordered: (ids) => dueUnordered(10_000, ids.length, ({ id }) => ids.includes(id)),
+    })),
+  ],
+  [
+    'rejected finds nothing',
+    'rejected returns the dead entries that still have their bodies',
+    breaking(() => ({ rejected: async () => [] })),
+  ],
+  [
     'a filter is applied after the limit',
-    'if dueUnordered supports a filter, rejected entries do not count towards the limit',
+    'entries that the filter of dueUnordered refuses are left out, and do not count towards the limit',
     breaking(({ dueUnordered }) => ({
       dueUnordered: async (nowMs, limit, isWanted) =>
         (await dueUnordered(nowMs, limit)).filter((one) => isWanted?.(one) ?? true),

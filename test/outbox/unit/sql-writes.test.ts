@@ -62,7 +62,7 @@ test('a failed write fails the call after the other writes have ended, and does 
 test('a buffering store gets all writes of a call in one tick', async () => {
   let writes = 0;
   const seenNextTick: number[] = [];
-  const buffer = () => {
+  const buffer = async () => {
     writes += 1;
     queueMicrotask(() => seenNextTick.push(writes));
   };

@@ -1,7 +1,5 @@
 import { expect, test, vi } from 'vitest';
 import { skippingIdleSweeps } from '../../../src/runtime/consume/sweeps.ts';
-import { ack } from '../../../src/shared/core/delivery.ts';
-import { fakePull } from '../../support/fakes/fake-subscription.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 const emptySweep = { run: 0, removed: 0, gaps: 0, blocked: 0 };
@@ -36,13 +34,4 @@ test('a consumer that keeps parking messages rarely listens for them', async () 
   const { sweep } = skippingIdleSweeps({ store, system: manualSystem() }, 'billing', sweepAll);
   for (let count = 0; count < 60; count++) await sweep();
   expect([sweepAll.mock.calls.length, watchParked.mock.calls.length]).toEqual([60, 7]);
-});
-
-test('a pull can sweep at its start', async () => {
-  const sweep = vi.fn(async () => emptySweep);
-  const handle = Object.assign(async () => ack('processed'), { sweep });
-  const { system, pull } = fakePull(handle, { sweepsAtStart: true });
-  await system.time.advance(0);
-  expect(sweep).toHaveBeenCalledOnce();
-  await pull.close();
 });

@@ -52,7 +52,7 @@ export class FakeSubscription extends EventEmitter {
 /** Starts a pull consumer on a fake subscription, with a manual clock. */
 export function fakePull(
   handle: Parts['handle'],
-  { options, deadLetters = keptDeadLetters(), sweepsAtStart = false }: Partial<Parts> = {},
+  { options, deadLetters = keptDeadLetters() }: Partial<Parts> = {},
   flowControl?: object,
 ) {
   const manual = manualSystem();
@@ -84,7 +84,6 @@ export function fakePull(
   };
   const subscription = Object.assign(fake, { _subscriber: flowControl }) as unknown as Subscription;
   const pull = startSharedPull({
-    sweepsAtStart,
     subscription,
     handle,
     deadLetters,

@@ -106,7 +106,7 @@ export function sqlFifoTransactions(
     return {
       transaction,
       marker: async (id) => stored(await transaction.get<DedupRecord>(`marker/${id}`)),
-      mark: (id, record) => transaction.set(`marker/${id}`, record),
+      mark: async (id, record) => transaction.set(`marker/${id}`, record),
       isStale,
       keep: async () => release(),
       discard: async () => rollBack(),
@@ -158,7 +158,7 @@ export const sqlStreams = only<StreamStore<SqlTransaction>>(
       await transaction.set(`counter/${stream}`, counter);
       for (const entry of entries) await transaction.set(`entry/${entryIdOf(entry)}`, entry);
     },
-    setWithin: (transaction, id, entry) => transaction.set(`entry/${id}`, entry),
+    setWithin: async (transaction, id, entry) => transaction.set(`entry/${id}`, entry),
   },
   [
     'readClock',

@@ -156,7 +156,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'a watch reports a parked message before there is one',
-    'watchParked, if implemented, reports the first parked message of a consumer',
+    'watchParked reports the first parked message of a consumer',
     () => ({
       watchParked(_, onChange) {
         onChange(true);
@@ -166,7 +166,7 @@ const broken: Broken<FifoStore>[] = [
   ],
   [
     'the message that was parked first is the lowest',
-    'lowest orders parked messages by epoch and then by sequence number',
+    'lowest and lowestFrom order parked messages by epoch and then by sequence number',
     ({ park }) => {
       const parked: (StreamPosition & { readonly parkedAtMs: number })[] = [];
       return {

@@ -95,7 +95,7 @@ describe.each(['@google-cloud/firestore', 'firestore-oldest'])('%s', (name) => {
           plain: true,
           message: { data: Buffer.of(1), attributes: {} },
         };
-        streams.appendWithin(
+        await streams.appendWithin(
           transaction,
           's',
           planNumbers(state, [message], { nowMs: 0, handoffMs: 0 }),
