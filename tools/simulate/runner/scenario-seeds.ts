@@ -1,3 +1,5 @@
+import { previousRelease } from '../toolkit/git-history.ts';
+
 /**
  * `basic`: one consumer, in every way of deploying it. `teams`: two services on one database, which
  * use all of `connect`. `retries`: handlers that fail and wait, with streams, ordering keys and
@@ -77,7 +79,7 @@ export const runsOf = (first: number, count: number): number[] =>
   ]);
 
 /** Only the previous release runs beside the current code. */
-export const mixedReleases = ['0.7.0'] as const;
+export const mixedReleases = [previousRelease] as const;
 export type MixedRelease = (typeof mixedReleases)[number];
 
 /** The seeds that select a scenario, or all seeds if no scenario is given. */
