@@ -56,15 +56,12 @@ export const endOfTimeMs = Date.UTC(9_000, 0);
  * Replaces the wall clock with the store's, if available. Timestamps that are compared across
  * machines must come from one clock.
  */
-export function withStoreClock(
-  { nowMs }: { readonly nowMs?: () => number },
-  system: System,
-): System {
-  if (!nowMs) return system;
+export function withStoreClock(store: { readonly nowMs?: () => number }, system: System): System {
+  if (!store.nowMs) return system;
   const { clock } = system;
   return {
     clock: {
-      nowMs,
+      nowMs: store.nowMs.bind(store),
       monotonicMs: () => clock.monotonicMs(),
       after: (...timer) => clock.after(...timer),
     },

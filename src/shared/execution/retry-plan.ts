@@ -19,9 +19,9 @@ export type RetryPlan = {
   readonly deliveryAttempts?: number | undefined;
   /** Applies the subscription's policies to a stored retry, which Pub/Sub no longer holds. */
   readonly storedBackOff?: RetryPolicy | undefined;
-  /** `dedup.maxAttempts`. */
+  /** `DEDUP_MAX_ATTEMPTS`. */
   readonly keyAttempts: number;
-  /** `fifo.maxAttempts`. */
+  /** `FIFO_MAX_ATTEMPTS`. */
   readonly streamAttempts: number;
   /** The least time between the attempts of a stream's message, unless `backOff` applies. */
   readonly streamBackOffMs?: BackOff | undefined;

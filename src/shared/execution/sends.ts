@@ -1,4 +1,6 @@
+import { failOwnCall, invalid } from '../core/errors.ts';
 import type { Message } from '../core/message.ts';
+import { describeExtraOptions } from '../core/option-checks.ts';
 import type { Job } from './job.ts';
 
 /** The message that a handler is answering, and how many messages it has sent for it before. */
@@ -17,7 +19,13 @@ export type Sender = (draft: never, source: SendSource) => Promise<unknown>;
 export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
   const results: SendResult[] = [];
   const counts = new Map<Job, number>();
-  const write = async (draft: never, source?: Message) => {
+  const write = async (draft: never, source: Message | undefined, more: readonly unknown[]) => {
+    const extra = describeExtraOptions(
+      'send',
+      [draft, source?.data ? undefined : source, ...more],
+      1,
+    );
+    if (extra) failOwnCall(invalid(`${extra}. Set it in the message`));
     const job = jobOf(source);
     const sentBefore = counts.get(job) ?? 0;
     counts.set(job, sentBefore + 1);
@@ -29,8 +37,8 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
     });
   };
   return {
-    send(draft: never, source?: Message): Promise<unknown> {
-      const result = new SendResult((resolve) => resolve(write(draft, source)));
+    send(draft: never, source?: Message, ...more: readonly unknown[]): Promise<unknown> {
+      const result = new SendResult((resolve) => resolve(write(draft, source, more)));
       Promise.prototype.then.call(result, undefined, () => {});
       results.push(result);
       return result;

@@ -47,10 +47,15 @@ describe('factories validate their arguments at run time', () => {
       'createDedup with a promise of a store',
       createDedup,
       { ...parts, store: Promise.resolve(store) },
-      /given object without get as store/,
+      /given object without get, put as store/,
     ],
     ['createDedup without a log', createDedup, { ...parts, store, log: undefined }, /given no log/],
-    ['createFifo with a record store', createFifo, { ...parts, store }, /without look as store/],
+    [
+      'createFifo with a record store',
+      createFifo,
+      { ...parts, store },
+      /without look, park, .* as store/,
+    ],
     [
       'createIdempotent without a system',
       createIdempotent,

@@ -76,35 +76,40 @@ test('a typed topic validates a schedule, and derives its key', async () => {
 });
 
 test.each(['delay', 'startAfter', 'runAt'])(
-  'the option %s of publish gets a warning that the message was not delayed',
+  'the option %s of publish is refused, and nothing is published',
   async (option) => {
-    const { emulator, warn } = await started();
-    const { ptk } = emulator();
+    const { ptk } = (await started()).emulator();
     const handle = vi.fn();
     await ptk.subscribe('runs', handle);
-    await ptk.publish('runs', { json: {} }, { [option]: hourMs });
-    await ptk.settled();
-    expect(handle).toHaveBeenCalledOnce();
-    expect(warn.mock.calls).toEqual([
-      [{}, expect.stringMatching(`no option ${option}, so the message was not delayed.*delayMs`)],
-    ]);
+    await expect(ptk.publish('runs', { json: {} }, { [option]: hourMs })).rejects.toThrow(
+      new RegExp(`no option ${option}.*delayMs`),
+    );
     await expect(ptk.publish('runs', { json: {}, [option]: 1 })).rejects.toThrow(
       /(Did you mean|set) delayMs/,
     );
+    await ptk.settled();
+    expect(handle).not.toHaveBeenCalled();
   },
 );
 
-test('the field runAt of send gets a warning that the message was not delayed', async () => {
-  const { emulator, warn } = await started();
-  const { ptk } = emulator();
-  const message = { topic: 'later', json: {}, runAt: firstDueAt };
-  await ptk.subscribe('later', () => {});
-  await ptk.subscribe('runs', async (_, { send }) => void (await send(message)), {
-    transaction: true,
-  });
+test.each([
+  ['the field runAt', [{ topic: 'later', json: {}, runAt: firstDueAt }], /runAt.*delayMs/],
+  [
+    'a second argument with delayMs',
+    [{ topic: 'later', json: {} }, { delayMs: hourMs }],
+    /send has no option delayMs in argument 2.*Set it in the message/,
+  ],
+])('send refuses %s, and nothing is published', async (_, given, expected) => {
+  const { ptk } = (await started()).emulator();
+  const [handle, onError] = [vi.fn(), vi.fn()];
+  await ptk.subscribe('later', handle);
+  await ptk.subscribe(
+    'runs',
+    async (_, { send }) => void (await Reflect.apply(send, undefined, given).catch(onError)),
+    { transaction: true },
+  );
   await ptk.publish('runs', { json: {} });
   await ptk.settled();
-  expect(warn.mock.calls).toEqual([
-    [{ subscription: 'runs' }, expect.stringMatching(/runAt.*not delayed.*delayMs/)],
-  ]);
+  expect(onError.mock.calls).toMatchObject([[{ message: expect.stringMatching(expected) }]]);
+  expect(handle).not.toHaveBeenCalled();
 });
