@@ -31,7 +31,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
       'it stands in for an application with a steady load and slow handlers',
   },
   'sleeps by the machine’s clock': {
-    'test/dedup/integration/inbox-copies.long.test.ts':
+    'test/dedup/integration/transactional-copies.long.test.ts':
       'its clock passes the product’s timeouts on, and replaces the pauses',
     'test/backends/transports/integration/pull-close.test.ts':
       'its clock shortens the product’s own back-off',

@@ -1,9 +1,7 @@
 import { createClient } from 'redis';
 import { afterAll, beforeAll, describe, expect, inject, test } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { RedisClient } from '../../../src/shared/backends/redis/client.ts';
 import { redisRecordStore } from '../../../src/shared/backends/redis/records.ts';
 import { hash } from '../../../src/shared/core/message.ts';
@@ -14,6 +12,10 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 import { newKeyPrefix } from '../../support/data/unique-names.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import {
+  firestoreKeyStores,
+  transactionalDedup,
+} from '../../support/setups/transactional-dedup.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
@@ -194,19 +196,27 @@ describe('a document that is not a valid record', () => {
     },
   );
 
-  test.each(documents)('%s: the inbox runs nothing and acks nothing', async (name, fields) => {
-    const document = db.collection('ptk-dedup').doc(`inbox~${hash(name)}`);
-    await document.set(fields);
-    let runs = 0;
-    const store = firestoreInbox(db, system.clock, 'ptk-dedup');
-    const deliver = createInbox({ consumer: 'inbox', store, system, log: silentLog })(async () => {
-      runs += 1;
-    });
-    expect(await deliver(keyed(name), context())).toMatchObject({
-      kind: 'nack',
-      reason: 'storeUnavailable',
-    });
-    expect(runs).toBe(0);
-    expect((await document.get()).data()).toEqual(fields);
-  });
+  test.each(documents)(
+    '%s: a transactional handler runs nothing and acks nothing',
+    async (name, fields) => {
+      const document = db.collection('ptk-dedup').doc(`transactional~${hash(name)}`);
+      await document.set(fields);
+      let runs = 0;
+      const store = firestoreKeyStores(db, system.clock);
+      const deliver = transactionalDedup({
+        consumer: 'transactional',
+        ...store,
+        system,
+        log: silentLog,
+      })(async () => {
+        runs += 1;
+      });
+      expect(await deliver(keyed(name), context())).toMatchObject({
+        kind: 'nack',
+        reason: 'storeUnavailable',
+      });
+      expect(runs).toBe(0);
+      expect((await document.get()).data()).toEqual(fields);
+    },
+  );
 });

@@ -57,9 +57,9 @@ describe('two consumers that send for one message', () => {
     const ptk = await connectedAnew();
     const consumers = await Promise.all([
       consume(ptk, 'lease', false, false),
-      consume(ptk, 'inbox', true, false),
+      consume(ptk, 'transaction', true, false),
       consume(ptk, 'lease-batch', false, true),
-      consume(ptk, 'inbox-batch', true, true),
+      consume(ptk, 'transaction-batch', true, true),
     ]);
     await sendTwoEvents(ptk, fieldsOf);
     for (const { calls } of consumers) {

@@ -1,14 +1,14 @@
 import { expect, test } from 'vitest';
-import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';
+import { transactionalDedup } from '../../support/setups/transactional-dedup.ts';
 import { gate, manualSystem, settled } from '../../support/time/manual-system.ts';
+import { memoryKeyStores } from '../support/memory-key-stores.ts';
 
 const usedUp = { kind: 'deadLetter', reason: 'attempts' };
 
@@ -36,29 +36,14 @@ test('a message that keeps crashing its process is dead-lettered after `maxAttem
   expect([runs, handler.runs]).toEqual([3, 0]);
 });
 
-/** An in-memory inbox with optimistic transactions: a conflicting write gives `contended`. */
-function memoryInbox(records: RecordStore<DedupRecord>): InboxStore<undefined> {
-  return {
-    get: records.get,
-    async transact(key, work, keepMs) {
-      const marker = await records.get(key);
-      const write = await work(marker, undefined);
-      if (!write) return 'nothing';
-      return 'version' in (await records.put(key, write, marker?.version ?? 'absent', keepMs))
-        ? 'committed'
-        : 'contended';
-    },
-  };
-}
-
-const inboxes = () => {
+const layers = () => {
   const system = manualSystem();
-  const store = memoryInbox(memoryRecordStore<DedupRecord>(system.clock));
+  const store = memoryKeyStores(memoryRecordStore<DedupRecord>(system.clock));
   return {
     system,
-    inbox: createInbox<undefined>({
+    layer: transactionalDedup<undefined>({
       consumer: 'c',
-      store,
+      ...store,
       system,
       log: silentLog,
       options: { maxAttempts: 2 },
@@ -66,9 +51,9 @@ const inboxes = () => {
   };
 };
 
-test('an inbox counts a thrown error as an attempt, but not a returned nack', async () => {
-  const { inbox } = inboxes();
-  const deliver = (answer: unknown) => inbox(counting(answer))(testMessage(), context());
+test('a transactional handler counts a thrown error as an attempt, but not a returned nack', async () => {
+  const { layer } = layers();
+  const deliver = (answer: unknown) => layer(counting(answer))(testMessage(), context());
   expect(await deliver(nack('failed'))).toEqual(nack('failed'));
   expect(await deliver(new Error('boom'))).toEqual(nack('failed'));
   expect(await deliver(nack('failed'))).toEqual(nack('failed'));
@@ -76,11 +61,11 @@ test('an inbox counts a thrown error as an attempt, but not a returned nack', as
   expect(await deliver(undefined)).toMatchObject(usedUp);
 });
 
-test('an inbox counts a crashed run as an attempt', async () => {
-  const { system, inbox } = inboxes();
+test('a transactional handler counts a crashed run as an attempt', async () => {
+  const { system, layer } = layers();
   for (let process = 1; process <= 2; process++) {
     const begun = new Promise<void>((resolve) => {
-      void inbox(() => {
+      void layer(() => {
         resolve();
         return new Promise(() => {});
       })(testMessage(), context());
@@ -88,52 +73,50 @@ test('an inbox counts a crashed run as an attempt', async () => {
     await begun;
     await system.time.advance(60_000);
   }
-  expect(await inbox(counting())(testMessage(), context())).toMatchObject(usedUp);
+  expect(await layer(counting())(testMessage(), context())).toMatchObject(usedUp);
 });
 
-test('an inbox nacks duplicates of a running message without counting attempts', async () => {
-  const { inbox } = inboxes();
+test('a transactional handler nacks duplicates of a running message without counting attempts', async () => {
+  const { layer } = layers();
   const [begun, hold] = [gate(), gate()];
-  const first = inbox(async () => {
+  const first = layer(async () => {
     begun.open();
     await hold.opened;
   })(testMessage(), context());
   await begun.opened;
-  const copies = [1, 2, 3].map(() => inbox(counting())(testMessage(), context()));
+  const copies = [1, 2, 3].map(() => layer(counting())(testMessage(), context()));
   expect(await Promise.all(copies)).toEqual(Array(3).fill(nack('inProgress', 60_000)));
   hold.open();
-  expect([await first, await inbox(counting())(testMessage(), context())]).toEqual([
+  expect([await first, await layer(counting())(testMessage(), context())]).toEqual([
     ack('processed'),
     ack('duplicate'),
   ]);
 });
 
-test('an inbox acks a completed message as a duplicate, even with no attempts left', async () => {
-  const { inbox } = inboxes();
-  expect(await inbox(counting(new Error('boom')))(testMessage(), context())).toEqual(
+test('a transactional handler acks a completed message as a duplicate, even with no attempts left', async () => {
+  const { layer } = layers();
+  expect(await layer(counting(new Error('boom')))(testMessage(), context())).toEqual(
     nack('failed'),
   );
-  expect(await inbox(counting())(testMessage(), context())).toEqual(ack('processed'));
-  expect(await inbox(counting())(testMessage(), context())).toEqual(ack('duplicate'));
+  expect(await layer(counting())(testMessage(), context())).toEqual(ack('processed'));
+  expect(await layer(counting())(testMessage(), context())).toEqual(ack('duplicate'));
 });
 
-test('an inbox does not count a store outage as an attempt', async () => {
+test('a transactional handler does not count a store outage as an attempt', async () => {
   const system = manualSystem();
-  const store = memoryInbox(memoryRecordStore<DedupRecord>(system.clock));
+  const store = memoryKeyStores(memoryRecordStore<DedupRecord>(system.clock));
   const fails = new Set([1, 2, 3]);
   let calls = 0;
-  const flapping: InboxStore<undefined> = {
-    get: store.get,
-    transact(...args) {
-      const [, , , isOwn] = args;
-      return !isOwn && fails.has(++calls)
+  const flapping: typeof store.batchTransactions = {
+    transact: (...args) =>
+      fails.has(++calls)
         ? Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'away'))
-        : store.transact(...args);
-    },
+        : store.batchTransactions.transact(...args),
   };
-  const deliver = createInbox<undefined>({
+  const deliver = transactionalDedup<undefined>({
     consumer: 'c',
-    store: flapping,
+    ...store,
+    batchTransactions: flapping,
     system,
     log: silentLog,
     options: { maxAttempts: 2 },
@@ -143,7 +126,7 @@ test('an inbox does not count a store outage as an attempt', async () => {
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
 });
 
-test('an inbox does not count a timed-out claim that is applied late as an attempt', async () => {
+test('a transactional handler does not count a timed-out claim that is applied late as an attempt', async () => {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const back = gate();
@@ -154,9 +137,9 @@ test('an inbox does not count a timed-out claim that is applied late as an attem
   system.clock.after(900, back.open);
   const handler = counting();
   const options = { maxAttempts: 1, storeTimeoutMs: 200 };
-  const deliver = createInbox<undefined>({
+  const deliver = transactionalDedup<undefined>({
     consumer: 'c',
-    store: memoryInbox(silent),
+    ...memoryKeyStores(silent),
     system,
     log: silentLog,
     options,

@@ -1,6 +1,5 @@
 import { describe, expect, test } from 'vitest';
 import { createVersioned } from '../../../src/documents/versioned.ts';
-import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, deadLetter, nack, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
@@ -10,6 +9,7 @@ import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { silentStore } from '../../support/fakes/faulty-store.ts';
 import { context, counting, dedupWorkers } from '../../support/setups/memory-dedup-workers.ts';
+import { transactionalDedup } from '../../support/setups/transactional-dedup.ts';
 import { manualSystem, settled } from '../../support/time/manual-system.ts';
 
 const numbered = (attributes: Record<string, string> = {}) =>
@@ -100,8 +100,13 @@ describe('a tombstone', () => {
   test.each<[string, (handler: ReturnType<typeof counting>) => VerdictHandler]>([
     ['dedup', (handler) => dedupWorkers().worker()(handler)],
     [
-      'an inbox',
-      (handler) => createInbox({ ...parts, store: { get: unasked, transact: unasked } })(handler),
+      'a transactional handler',
+      (handler) =>
+        transactionalDedup({
+          ...parts,
+          records: { get: unasked, put: unasked },
+          batchTransactions: { transact: unasked },
+        })(handler),
     ],
     [
       'a versioned document',

@@ -82,7 +82,7 @@ test.each(searchSize({ usual: recoveries.slice(0, 1), search: recoveries }))(
       await stage.advance(minutes * minute);
       await ptk.settled({ timeoutMs: limitMs });
     }
-    const blocked = async () => (await stage.json('fifo', 'resume', '--all', '--dry-run')).fifo;
+    const blocked = async () => (await stage.json('streams', 'resume', '--all', '--dry-run')).fifo;
     expect([(await blocked()).selected, stage.effects]).toEqual([streams, []]);
 
     stage.provider.isDown = false;

@@ -43,7 +43,7 @@ async function afterKilledResume() {
   const ptk = await connected({ cpu: 'requests', queues: [queue] });
   let instance: Promise<Receiver> | undefined;
   const pushEndpoint = await served((request, response) => {
-    instance ??= ptk.receive('crm', handle, { fifo: { maxAttempts: 1 } });
+    instance ??= ptk.receive('crm', handle, { retry: { attempts: 1, minMs: 0 } });
     void instance.then(({ listener }) => listener(request, response));
   });
   const [topic] = await ptk.pubsub.createTopic('crm');
@@ -87,10 +87,10 @@ test.for([
   expect(handled).toEqual(['1', '2']);
 });
 
-test('a repeated `fifo resume --all` wakes a push service without TASK_QUEUES, but not in a dry run', async () => {
+test('a repeated `streams resume --all` wakes a push service without TASK_QUEUES, but not in a dry run', async () => {
   const { queue, handled } = await afterKilledResume();
   const resume = (...flags: string[]) =>
-    queuesUsedBy(() => runCli(['fifo', 'resume', '--all', ...flags], environment(), () => {}));
+    queuesUsedBy(() => runCli(['streams', 'resume', '--all', ...flags], environment(), () => {}));
   expect([await resume('--dry-run'), await resume()]).toEqual([[], [queue]]);
   await time.advance(Date.now() - time.nowMs() + minute);
   expect(handled).toEqual(['1', '2']);

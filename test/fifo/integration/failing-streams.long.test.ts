@@ -71,7 +71,7 @@ test('a stream is listed as blocked by a lost message, but not by a delayed mess
 test('a parked message runs only in the handler of its own subscription, though another one has the same consumer', async () => {
   const ptk = await connectedAnew();
   const [orders, refunds] = [recorder(), recorder()];
-  const shared = { ...parksAtOnce, consumer: 'billing', fifo: { maxAttempts: 1 } };
+  const shared = { ...parksAtOnce, consumer: 'billing', retry: { attempts: 1, minMs: 0 } };
   await ptk.subscribe('orders', orders.handle, shared);
   const failing = await ptk.subscribe('refunds', () => Promise.reject(new Error('down')), shared);
   await ptk.publish('refunds', step('refund'));
@@ -97,7 +97,7 @@ async function blockedStream(handle: Handler, options?: Omit<SubscribeOptions, '
   const handler = vi.fn(handle).mockRejectedValueOnce(new Error('down'));
   const subscription = await ptk.subscribe('billing', handler, {
     topic: 'orders',
-    fifo: { maxAttempts: 1 },
+    retry: { attempts: 1, minMs: 0 },
     ...options,
   });
   await ptk.publish('orders', step('pay'));

@@ -16,7 +16,7 @@ describe('a blocked stream', () => {
         if (message.text() === 'b' && !isMended) throw new Error('no price');
         await handle(message);
       },
-      { topic: 'orders', fifo: { maxAttempts: 1 } },
+      { topic: 'orders', retry: { attempts: 1, minMs: 0 } },
     );
     await ptk.publish(
       'orders',
@@ -54,7 +54,7 @@ test('resumeAll resumes the blocked streams of one subscription, and does not wa
   const { got, handle, until } = recorder();
   const mayEnd = Promise.withResolvers<void>();
   let isDown = true;
-  const options = { topic: 'orders', fifo: { maxAttempts: 1 } };
+  const options = { topic: 'orders', retry: { attempts: 1, minMs: 0 } };
   await ptk.subscribe('other', () => Promise.reject(new Error('down')), options);
   await ptk.subscribe(
     'crm',
@@ -96,7 +96,7 @@ describe('a message that is skipped', () => {
   /** Subscribes, and blocks stream `s` at its first message, whose key is `payment`. */
   async function block(ptk: Toolkit): Promise<void> {
     const fail = () => Promise.reject(new Error('no price'));
-    await ptk.subscribe('billing', fail, { topic: 'orders', fifo: { maxAttempts: 1 } });
+    await ptk.subscribe('billing', fail, { topic: 'orders', retry: { attempts: 1, minMs: 0 } });
     await ptk.publish('orders', { key: 'payment', stream: 's', text: 'payment' });
     await expect
       .poll(() => ptk.streams.status('billing', 's'))

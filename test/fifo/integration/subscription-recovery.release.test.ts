@@ -310,7 +310,7 @@ describe('replay', () => {
           if (isFailing && stream) throw new Error('down');
           return isFailing ? retry({ delayMs: 20 * minute }) : void got.push(key);
         },
-        { fifo: { maxAttempts: 1 } },
+        { retry: { attempts: 1, minMs: 0 } },
       );
       const command = async (line: string) => {
         const lines: string[] = [];

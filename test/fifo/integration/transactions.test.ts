@@ -6,7 +6,7 @@ import type { FifoTransactions, Step } from '../../../src/shared/fifo/store.ts';
 import {
   type FifoTransactionsUnderTest,
   fifoTransactionsContract,
-} from '../../../src/testing/contracts/fifo-transactions.ts';
+} from '../../support/databases/contracts/fifo-transactions.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { type Broken, findsBrokenStores } from '../../support/fakes/broken-stores.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
@@ -51,9 +51,9 @@ const broken: Broken<UnderTest>[] = [
     'a step writes though it is not kept',
     together,
     withChangedSteps((step) => ({
-      mark(...args) {
-        step.mark(...args);
-        step.keep();
+      async mark(...args) {
+        await step.mark(...args);
+        await step.keep();
       },
     })),
   ],

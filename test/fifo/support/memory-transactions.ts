@@ -1,14 +1,14 @@
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
+import type { KeyStores } from '../../support/setups/transactional-dedup.ts';
 
 /** What a handler writes in its transaction. */
 export type Effects = string[];
 
 /**
- * In-memory transactions for `inboxFifo`. The handler's writes, the deduplication records and the
+ * In-memory transactions for `transactionalFifo`. The handler's writes, the deduplication records and the
  * stream's position commit atomically.
  */
 export function memoryTransactions(cursors: RecordStore<Cursor>) {
@@ -26,9 +26,9 @@ export function memoryTransactions(cursors: RecordStore<Cursor>) {
             const record = markers.get(id);
             return record && { record, version: '1', writtenAtMs: 0, nowMs: 0 };
           },
-          mark: (id: string, record: DedupRecord) => void marked.set(id, record),
+          mark: async (id: string, record: DedupRecord) => void marked.set(id, record),
           isStale: () => false,
-          keep: () =>
+          keep: async () =>
             void kept.push(() => {
               effects.push(...written);
               for (const [id, record] of marked) markers.set(id, record);
@@ -43,10 +43,11 @@ export function memoryTransactions(cursors: RecordStore<Cursor>) {
       return 'committed';
     },
   };
-  /** A stub for messages without a stream, which these tests never send. */
-  const inbox: InboxStore<Effects> = {
-    get: async () => undefined,
-    transact: () => Promise.reject(new Error('no message without a stream')),
+  /** Stubs for failures and for messages without a stream, which these tests do not have. */
+  const unused = () => Promise.reject(new Error('no failure, and no message without a stream'));
+  const keyStores: KeyStores<Effects> = {
+    records: { get: async () => undefined, put: unused },
+    batchTransactions: { transact: unused },
   };
-  return { effects, transactions, inbox };
+  return { effects, transactions, keyStores };
 }

@@ -1,5 +1,4 @@
 import { describe, expect, test } from 'vitest';
-import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Arrival, arrivalOf } from '../../../src/shared/fifo/arrival.ts';
 import {
   advancedTo,
@@ -16,8 +15,9 @@ import {
 } from '../../../src/shared/fifo/cursor.ts';
 import { resumeWarningOf } from '../../../src/shared/fifo/decide-state.ts';
 import { earlyRetryMs } from '../../../src/shared/fifo/parking/decide-wait.ts';
-import { decideNewEpoch } from '../../../src/shared/fifo/reconcile/decide.ts';
+import { decideNewEpoch, decideTurn } from '../../../src/shared/fifo/reconcile/decide.ts';
 import { replayedFrom } from '../../../src/shared/fifo/replay/rewind.ts';
+import { claimedCursor } from '../../../src/shared/fifo/run/decide-claim.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 
 const cursor = (changes: Partial<Cursor> = {}): Cursor => ({
@@ -48,9 +48,25 @@ const recent = [
   { seq: 4, key: 'k', originMs: 40 },
   { seq: 5, key: 'other', originMs: 60 },
 ];
-const reused = { kind: 'lost', reason: 'sequenceReused' };
+const duplicate = { kind: 'ack', letter: undefined };
+const lost = (reason: string) => ({ kind: 'ack', letter: { reason } });
+const reused = lost('sequenceReused');
 
-describe('decideSequence', () => {
+/** The decision, with the cursor that leases the stream if the message may run. */
+function turnOf(
+  current: ReturnType<typeof stored> | undefined,
+  arrival: Arrival,
+  request: ReturnType<typeof run>,
+  startAt: StartAt,
+) {
+  const decision = decideTurn(current, arrival, request, startAt);
+  if (decision.kind === 'process')
+    return { ...decision, write: claimedCursor(decision.cursor, arrival, request) };
+  // `toMatchObject` tells a duplicate from a dead letter only by a member that is present.
+  return decision.kind === 'ack' ? { letter: undefined, ...decision } : decision;
+}
+
+describe('decideTurn', () => {
   test('a renumbered old message does not make earlier duplicates look like reused numbers', () => {
     const sentAgain = { seq: 6, key: 'again', originMs: 1 };
     const after = Array.from({ length: 19 }, (_, at) => ({
@@ -61,19 +77,19 @@ describe('decideSequence', () => {
     const cursor = advancedTo({ ...freshCursor(100, 1), recent }, 25, [sentAgain, ...after]);
     expect(cursor.recent[0]).toEqual({ ...sentAgain, originMs: 60 });
     expect(
-      decideSequence(
+      turnOf(
         stored({ last: 25, recent: cursor.recent }),
         at(5, { key: 'other', originMs: 60 }),
         run(1),
         1,
       ),
-    ).toEqual({
-      kind: 'old',
-    });
+    ).toEqual(duplicate);
   });
 
   test('without a cursor, sequence number 1 runs and sets the epoch', () => {
-    expect(decideSequence(undefined, at(1), run(1), 1)).toEqual({
+    expect(turnOf(undefined, at(1), run(1), 1)).toEqual({
+      cursor: freshCursor(100, 1),
+      isRewound: false,
       kind: 'process',
       write: { ...freshCursor(100, 1), rev: 1, runId: 'mine', by: 1, started: 1, leaseMs: 700 },
     });
@@ -86,24 +102,34 @@ describe('decideSequence', () => {
       at(6),
       { kind: 'process', write: { rev: 10, last: 5, by: 6, started: 6, runId: 'mine' } },
     ],
-    ['delta 2', stored(), at(7), { kind: 'early', delta: 2 }],
-    ['delta 0', stored(), at(5), { kind: 'old' }],
-    ['delta -4', stored(), at(1), { kind: 'old' }],
-    ['number 2 without a cursor', undefined, at(2), { kind: 'early', delta: 2 }],
+    ['delta 2', stored(), at(7), { kind: 'wait', reason: 'early', delta: 2 }],
+    ['delta 0', stored(), at(5), duplicate],
+    ['delta -4', stored(), at(1), duplicate],
+    ['number 2 without a cursor', undefined, at(2), { kind: 'wait', reason: 'early', delta: 2 }],
     [
       'the next message, with 1 ms left on another lease',
       stored({ runId: 'other', started: 6, by: 5 }, 499),
       at(6),
-      { kind: 'busy', retryAfterMs: 1 },
+      { kind: 'wait', reason: 'busy', retryAfterMs: 1 },
     ],
     [
       'the next message, leased by its own earlier delivery',
       stored({ runId: 'other', started: 6, by: 6 }, 499),
       at(6),
-      { kind: 'own', retryAfterMs: 1 },
+      { kind: 'wait', reason: 'copyOfGuard', retryAfterMs: 1 },
     ],
-    ['the next message of a blocked stream', stored({ blocked }), at(6), { kind: 'blocked' }],
-    ['a later message of a blocked stream', stored({ blocked }), at(9), { kind: 'blocked' }],
+    [
+      'the next message of a blocked stream',
+      stored({ blocked }),
+      at(6),
+      { kind: 'wait', reason: 'blocked' },
+    ],
+    [
+      'a later message of a blocked stream',
+      stored({ blocked }),
+      at(9),
+      { kind: 'wait', reason: 'blocked' },
+    ],
     [
       'the next message of a diverted stream',
       stored({ blocked: { ...blocked, lane: 'l' } }),
@@ -114,9 +140,9 @@ describe('decideSequence', () => {
       'a later message of a diverted stream',
       stored({ blocked: { ...blocked, lane: 'l' } }),
       at(7),
-      { kind: 'early', delta: 2 },
+      { kind: 'wait', reason: 'early', delta: 2 },
     ],
-    ['old in a blocked stream', stored({ blocked }), at(5), { kind: 'old' }],
+    ['old in a blocked stream', stored({ blocked }), at(5), duplicate],
     [
       'the next message, whose lease expired during its run',
       stored({ runId: 'other', started: 6 }, 500),
@@ -133,49 +159,44 @@ describe('decideSequence', () => {
       'an early message of a leased stream',
       stored({ runId: 'other' }, 0),
       at(7),
-      { kind: 'early', delta: 2 },
+      { kind: 'wait', reason: 'early', delta: 2 },
     ],
-    ['an older epoch', stored(), at(6, { epoch: 99 }), { kind: 'lost', reason: 'oldEpoch' }],
+    ['an older epoch', stored(), at(6, { epoch: 99 }), lost('oldEpoch')],
     [
       'the epoch before, and done',
       stored({ prevEpoch: 99, prevLast: 6 }),
       at(6, { epoch: 99 }),
-      { kind: 'old' },
+      duplicate,
     ],
     [
       'the epoch before, and not done',
       stored({ prevEpoch: 99, prevLast: 6 }),
       at(7, { epoch: 99 }),
-      { kind: 'lost', reason: 'oldEpoch' },
+      lost('oldEpoch'),
     ],
     [
       'a tombstone of the epoch before',
       stored(),
       at(7, { epoch: 99, isTombstone: true }),
-      { kind: 'old' },
+      duplicate,
     ],
-    ['a newer epoch', stored(), at(1, { epoch: 101 }), { kind: 'newEpoch' }],
-    [
-      'a number that was skipped',
-      stored({ skipped: [3] }),
-      at(3),
-      { kind: 'lost', reason: 'skipped' },
-    ],
+    ['a newer epoch', stored(), at(1, { epoch: 101 }), { kind: 'wait', reason: 'epoch' }],
+    ['a number that was skipped', stored({ skipped: [3] }), at(3), lost('skipped')],
     [
       'a tombstone of a number that was skipped',
       stored({ skipped: [3] }),
       at(3, { isTombstone: true }),
-      { kind: 'old' },
+      duplicate,
     ],
-    ['below the start', stored({ start: 4 }), at(3), { kind: 'lost', reason: 'beforeStart' }],
-    ['at the start', stored({ start: 4 }), at(4), { kind: 'old' }],
-    ['a recent sequence number with the same key', stored({ recent }), at(4), { kind: 'old' }],
+    ['below the start', stored({ start: 4 }), at(3), lost('beforeStart')],
+    ['at the start', stored({ start: 4 }), at(4), duplicate],
+    ['a recent sequence number with the same key', stored({ recent }), at(4), duplicate],
     ['a recent sequence number with another key', stored({ recent }), at(5), reused],
     [
       'an old sequence number with an old origin time',
       stored({ recent }),
       at(2, { originMs: 40 }),
-      { kind: 'old' },
+      duplicate,
     ],
     [
       'an old sequence number with a recent origin time',
@@ -187,29 +208,22 @@ describe('decideSequence', () => {
       'an old sequence number without an origin time',
       stored({ recent }),
       at(2, { originMs: undefined }),
-      { kind: 'old' },
+      duplicate,
     ],
-    [
-      'a recent sequence number without a key',
-      stored({ recent }),
-      at(5, { key: '' }),
-      { kind: 'old' },
-    ],
+    ['a recent sequence number without a key', stored({ recent }), at(5, { key: '' }), duplicate],
   ] as const)('%s', (_, current, arrival, expected) => {
-    expect(decideSequence(current, arrival, run(arrival.sequence), 1)).toMatchObject(expected);
+    expect(turnOf(current, arrival, run(arrival.sequence), 1)).toMatchObject(expected);
   });
 
   test.each([
     [7, 7, { kind: 'process', write: { last: 6, start: 7 } }],
-    [7, 8, { kind: 'early', delta: 2 }],
-    [7, 6, { kind: 'lost', reason: 'beforeStart' }],
-    ['firstSeen', 8, { kind: 'unstarted' }],
+    [7, 8, { kind: 'wait', reason: 'early', delta: 2 }],
+    [7, 6, lost('beforeStart')],
+    ['firstSeen', 8, { kind: 'wait', reason: 'start' }],
   ] as [StartAt, number, object][])(
     'a stream that starts at %s, without a cursor: number %i',
     (startAt, sequence, expected) => {
-      expect(decideSequence(undefined, at(sequence), run(sequence), startAt)).toMatchObject(
-        expected,
-      );
+      expect(turnOf(undefined, at(sequence), run(sequence), startAt)).toMatchObject(expected);
     },
   );
 
@@ -221,7 +235,7 @@ describe('decideSequence', () => {
     ['fields of other forms', { blocked: 'yes' }],
   ])('a corrupt cursor is rejected with an error that mentions "%s"', (named, changes) => {
     const edited = { ...stored(), record: { ...cursor(), ...changes } as Cursor };
-    expect(() => decideSequence(edited, at(6), run(6), 1)).toThrow(named);
+    expect(() => decideTurn(edited, at(6), run(6), 1)).toThrow(named);
   });
 });
 

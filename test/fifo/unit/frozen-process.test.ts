@@ -8,7 +8,12 @@ import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { connectFifo } from '../../support/setups/connect-fifo.ts';
-import { context, leaseMs, numbered } from '../../support/setups/memory-fifo-processes.ts';
+import {
+  context,
+  leaseMs,
+  numbered,
+  pulledContext,
+} from '../../support/setups/memory-fifo-processes.ts';
 import { freezingClock } from '../../support/time/frozen-clock.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 
@@ -101,7 +106,7 @@ test('a process frozen in a handler starts no further message after a takeover',
     );
     expect(signal.aborted).toBe(true);
   });
-  const deliveries = [1, 2, 3].map((seq) => handle(numbered(seq), { ...context(), places: 100 }));
+  const deliveries = [1, 2, 3].map((seq) => handle(numbered(seq), pulledContext(100)));
   await manual.time.advance(10_000);
   expect(begun).toEqual([
     ['1', false],

@@ -5,12 +5,13 @@ import type { FifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { lateStore } from '../../support/fakes/late-store.ts';
-import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
+import { transactionalFifo } from '../../support/setups/connect-fifo.ts';
 import {
   context,
   fifoProcesses,
   leaseMs,
   numbered,
+  pulledContext,
 } from '../../support/setups/memory-fifo-processes.ts';
 import { manualSystem, settled } from '../../support/time/manual-system.ts';
 import { type Effects, memoryTransactions } from '../support/memory-transactions.ts';
@@ -30,7 +31,7 @@ async function deliverUntilAcked(
 ): Promise<number[]> {
   const tooSoon: number[] = [];
   const deliver = async (seq: number): Promise<void> => {
-    const { kind } = await handle(numbered(seq), { ...context(), places: 10 });
+    const { kind } = await handle(numbered(seq), pulledContext(10));
     if (kind === 'ack') {
       if (((await cursor())?.last ?? 0) < seq) tooSoon.push(seq);
       return;
@@ -60,9 +61,9 @@ const runMs = 2_600;
 /** A stub for the part of a transaction that handles one message. It reads and writes nothing. */
 const noOpStep = {
   marker: async () => undefined,
-  mark: () => {},
+  mark: async () => {},
   isStale: () => false,
-  keep: () => {},
+  keep: async () => {},
 };
 const anyPut = Array.from({ length: 12 }, (_, index) => index + 1);
 
@@ -126,11 +127,12 @@ describe('fifo with a store that applies writes late', () => {
         const store = lateStore(records, ({ nth }) =>
           nth === late ? pause(system.clock, lateMs) : undefined,
         );
-        const { effects, ...transactions } = memoryTransactions(store);
-        const handle = connectInboxFifo<Effects>({
+        const { effects, transactions, keyStores } = memoryTransactions(store);
+        const handle = transactionalFifo<Effects>({
           consumer: 'c',
           store: memoryFifoStore(system.clock, store),
-          ...transactions,
+          transactions,
+          ...keyStores,
           system,
           log: silentLog,
           deadLetters: keptDeadLetters(),
@@ -151,7 +153,7 @@ describe('fifo with a store that applies writes late', () => {
     const system = manualSystem();
     const { clock } = system;
     const records = memoryRecordStore<Cursor>(clock);
-    const { effects, transactions, inbox } = memoryTransactions(records);
+    const { effects, transactions, keyStores } = memoryTransactions(records);
     let tries = 0;
     const contended: typeof transactions = {
       async transact(key, work) {
@@ -162,11 +164,11 @@ describe('fifo with a store that applies writes late', () => {
       },
     };
     const isHeld: boolean[] = [];
-    const handle = connectInboxFifo<Effects>({
+    const handle = transactionalFifo<Effects>({
       consumer: 'c',
       store: memoryFifoStore(clock, records),
       transactions: contended,
-      inbox,
+      ...keyStores,
       system,
       log: silentLog,
       deadLetters: keptDeadLetters(),

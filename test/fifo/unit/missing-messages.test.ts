@@ -241,14 +241,20 @@ test.each<[string, number, boolean, Partial<SubscriptionCoverage>, string]>([
     'expected',
   ],
   [
-    'in direct mode, under a filter',
+    'from a publisher that stores none, under a filter',
     began - 30 * day,
     false,
     { ...settled, joins: false, isFiltered: true },
     'expected',
   ],
-  ['in direct mode', began - 30 * day, false, created, 'undecided'],
-  ['in direct mode, after the wait', began - 30 * day, false, settled, 'unreachable'],
+  ['from a publisher that stores none', began - 30 * day, false, created, 'undecided'],
+  [
+    'from a publisher that stores none, after the wait',
+    began - 30 * day,
+    false,
+    settled,
+    'unreachable',
+  ],
   ['in a stream that began after the subscription', began + 1, false, settled, 'expected'],
 ])('a missing message without an entry, %s', (_, epoch, hasLaterEntry, changed, fate) => {
   expect(decideWithoutEntry(epoch, hasLaterEntry, { ...reach, ...changed })).toBe(fate);

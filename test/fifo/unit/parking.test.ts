@@ -11,12 +11,13 @@ import {
   fifoProcesses,
   leaseMs,
   numbered,
+  pulledContext,
   recording,
 } from '../../support/setups/memory-fifo-processes.ts';
 import { gate, settled } from '../../support/time/manual-system.ts';
 
 const parking = () => fifoProcesses('park');
-const pulled = () => ({ ...context(), places: 100 });
+const pulled = () => pulledContext(100);
 const tooLarge = () =>
   Promise.reject(new ToolkitError('MESSAGE_TOO_LARGE', 'a parked message may take 1000000 bytes'));
 
@@ -204,7 +205,7 @@ describe('a backlog of parked messages', () => {
 
   test('runs to completion for a pulled message', async () => {
     const { system, deliver, handle } = await backlog();
-    const first = deliver(numbered(1), { ...context(), places: 10 });
+    const first = deliver(numbered(1), pulledContext(10));
     await system.time.advance(80_000);
     expect([await first, handle.runs]).toEqual([ack('processed'), [1, 2, 3, 4, 5, 6, 7, 8]]);
   });

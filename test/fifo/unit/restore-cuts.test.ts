@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Cursor, freshCursor, withPassedSource } from '../../../src/shared/fifo/cursor.ts';
+import { decideTurn } from '../../../src/shared/fifo/reconcile/decide.ts';
 import {
   decideSkipAfterRestore,
   relationToRestore,
@@ -35,7 +35,9 @@ function passed(before: Cursor, ...all: Numbered[]): Cursor {
 const decisionsOn = (record: Cursor, ...all: Numbered[]) =>
   all.map((one) => {
     const stored = { record, version: '1' as never, writtenAtMs: 0, nowMs: 0 };
-    return decideSequence(stored, one, { runId: 'a', leaseMs: 9, by: 0 }, 1).kind;
+    const decision = decideTurn(stored, one);
+    if (decision.kind !== 'ack') return decision.kind;
+    return decision.letter ? 'lost' : 'duplicate';
   });
 
 const [inBackup, old2, old3] = [message(1, 10, 0), message(2, 20, 10), message(3, 30, 20)];
@@ -43,13 +45,18 @@ const [new2, new3, new4] = [message(2, 100, 10), message(3, 110, 100), message(4
 
 test('a rolled-back message that arrives long after a rewind is not a duplicate', () => {
   const cursor = passed(rewoundTo(passed(freshCursor(5, 1), inBackup, old2), new2), new2, new3);
-  expect(decisionsOn(cursor, old3, inBackup, new2)).toEqual(['lost', 'old', 'old']);
+  expect(decisionsOn(cursor, old3, inBackup, new2)).toEqual(['lost', 'duplicate', 'duplicate']);
 });
 
 test('after a confirmed restore without a rewind, a rolled-back message is not a duplicate', () => {
   const [first, second] = [message(2, 100, 10, 90_000), message(3, 110, 100, 90_000)];
   const cursor = passed(freshCursor(5, 1), inBackup, first, second);
-  expect(decisionsOn(cursor, old2, old3, inBackup, first)).toEqual(['lost', 'lost', 'old', 'old']);
+  expect(decisionsOn(cursor, old2, old3, inBackup, first)).toEqual([
+    'lost',
+    'lost',
+    'duplicate',
+    'duplicate',
+  ]);
 });
 
 test('messages skipped after a restore are not treated as duplicates', () => {
@@ -57,7 +64,7 @@ test('messages skipped after a restore are not treated as duplicates', () => {
   const skip = decideSkipAfterRestore(before, new4, 3);
   if (typeof skip === 'string') throw new Error(skip);
   const cursor = passed(skip(before, 'write'), new4);
-  expect(decisionsOn(cursor, new2, new3, inBackup)).toEqual(['lost', 'lost', 'old']);
+  expect(decisionsOn(cursor, new2, new3, inBackup)).toEqual(['lost', 'lost', 'duplicate']);
 });
 
 test.each([

@@ -10,6 +10,7 @@ import {
   fifoProcesses,
   leaseMs,
   numbered,
+  pulledContext,
   recording,
 } from '../../support/setups/memory-fifo-processes.ts';
 import { gate, settled } from '../../support/time/manual-system.ts';
@@ -231,10 +232,10 @@ describe('a message held in memory', () => {
   test('is parked at once if it would occupy the last concurrency slot', async () => {
     const { system, worker, parked } = counted();
     const deliver = worker(recording());
-    expect(await deliver(numbered(2), { ...context(), places: 1 })).toEqual(ack('parked'));
-    void deliver(numbered(3), { ...context(), places: 2 });
+    expect(await deliver(numbered(2), pulledContext(1))).toEqual(ack('parked'));
+    void deliver(numbered(3), pulledContext(2));
     await system.time.advance(0);
-    expect(await deliver(numbered(4), { ...context(), places: 2 })).toEqual(ack('parked'));
+    expect(await deliver(numbered(4), pulledContext(2))).toEqual(ack('parked'));
     await system.time.advance(0);
     expect(parked()).toEqual([2, 4]);
   });
@@ -267,7 +268,7 @@ describe('a message held in memory', () => {
 
   test('waits as a pulled duplicate until the other process finishes or its lease expires', async () => {
     const { system, process } = fifoProcesses('park');
-    const pulled = () => ({ ...context(), places: 100 });
+    const pulled = () => pulledContext(100);
     const hold = gate();
     const first = process()(() => hold.opened)(numbered(1), pulled());
     await system.time.advance(0);

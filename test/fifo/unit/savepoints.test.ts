@@ -1,38 +1,39 @@
 import { describe, expect, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
-import { deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
-import { fifoTransactionsContract } from '../../../src/testing/contracts/fifo-transactions.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryFifoStore } from '../../../src/testing/memory.ts';
+import { fifoTransactionsContract } from '../../support/databases/contracts/fifo-transactions.ts';
 import {
   type SqlTransaction,
   sqlDatabase,
   sqlFifoTransactions,
   sqlStreams,
 } from '../../support/fakes/sql-like-stores.ts';
-import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
+import { transactionalFifo } from '../../support/setups/connect-fifo.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
+import type { TransactionalHandler } from '../../support/setups/transactional-dedup.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 /**
- * Sets up messages 1 to 3 to be handled in one transaction. The handler writes a row and sends a
- * message for each. For message 2, it then also calls `second`.
+ * Sets up messages 1 to 3 to be handled in one transaction. The handler writes a row and an
+ * outbox entry for each. For message 2, it then also calls `second`.
  */
 function setUp(
-  second: Handler<InboxContext<SqlTransaction>> = async () => {},
+  second: TransactionalHandler<SqlTransaction> = async () => {},
   parts: Partial<FifoParts> = {},
 ) {
   const [db, system, deadLetters] = [sqlDatabase(), manualSystem(), keptDeadLetters()];
   const store = memoryFifoStore(system.clock);
   const failures: DedupRecord[] = [];
+  const outbox = createOutbox({ streams: sqlStreams, system });
   const step = { isStale: false };
-  const handle = connectInboxFifo<SqlTransaction>({
+  const handle = transactionalFifo<SqlTransaction>({
     consumer: 'c',
     store,
     system,
@@ -41,17 +42,21 @@ function setUp(
     options: { commitEvery: 10 },
     ...parts,
     transactions: sqlFifoTransactions(db, store, () => step.isStale),
-    inbox: {
+    records: {
       get: async () => undefined,
       put: async (_, record) => ({ version: String(failures.push(record)) }),
-      transact: () => Promise.reject(new Error('no message without a stream')),
     },
-    outbox: createOutbox({ streams: sqlStreams, system }),
+    batchTransactions: { transact: () => Promise.reject(new Error('no message without a stream')) },
   })(async (message, own) => {
     step.isStale = false;
     const runs = (await own.transaction.get<number>(`runs/${message.messageId}`)) ?? 0;
     await own.transaction.set(`runs/${message.messageId}`, runs + 1);
-    await own.send({ topic: 't', stream: 'out', data: 'x' });
+    await outbox.add(own.transaction, {
+      key: message.messageId,
+      topic: 't',
+      stream: 'out',
+      data: 'x',
+    });
     return message.messageId === 'm2' ? second(message, own) : undefined;
   });
   const run = async () => {
@@ -82,7 +87,7 @@ const allDone = {
 const firstDone = { last: 1, runs: [1], markers: ['k1 done'], sent: [1] };
 const secondFailed = { ...firstDone, markers: ['k1 done', 'k2 failed'] };
 
-describe('connectInboxFifo on savepoints', () => {
+describe('a transactional stream on savepoints', () => {
   test('commits the writes, markers and sent messages of every step', async () => {
     expect(await setUp().run()).toEqual(allDone);
   });

@@ -1,9 +1,9 @@
 import { describe, expect, test } from 'vitest';
-import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import type { Arrival } from '../../../src/shared/fifo/arrival.ts';
 import { type Cursor, freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
 import { isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide-state.ts';
+import { decideTurn } from '../../../src/shared/fifo/reconcile/decide.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {
   backOffMs,
@@ -22,18 +22,17 @@ const arrival = (sequence: number): Arrival => ({
   isTombstone: false,
 });
 const stored = (record: Cursor, nowMs = 0) => ({ record, version: 'v', writtenAtMs: 0, nowMs });
-const taking = { runId: 'mine', leaseMs: 1, by: 1 };
 
 describe('skipped sequence numbers', () => {
   test('are dead-lettered if they arrive late, even after more than 1,000 skips', () => {
     let cursor = { ...freshCursor(100, 1), last: 1 };
     for (let count = 0; count < 1_300; count++) cursor = skippedNext(cursor, `write ${count}`);
     expect([cursor.last, cursor.start, cursor.skipped.length]).toEqual([1_301, 302, 1_000]);
-    const late = (sequence: number) => decideSequence(stored(cursor), arrival(sequence), taking, 1);
-    expect(late(2)).toMatchObject({ kind: 'lost', reason: 'beforeStart' });
-    expect(late(301)).toMatchObject({ kind: 'lost', reason: 'beforeStart' });
-    expect(late(302)).toMatchObject({ kind: 'lost', reason: 'skipped' });
-    expect(late(1_301)).toMatchObject({ kind: 'lost', reason: 'skipped' });
+    const late = (sequence: number) => decideTurn(stored(cursor), arrival(sequence));
+    expect(late(2)).toMatchObject({ kind: 'ack', letter: { reason: 'beforeStart' } });
+    expect(late(301)).toMatchObject({ kind: 'ack', letter: { reason: 'beforeStart' } });
+    expect(late(302)).toMatchObject({ kind: 'ack', letter: { reason: 'skipped' } });
+    expect(late(1_301)).toMatchObject({ kind: 'ack', letter: { reason: 'skipped' } });
   });
 });
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { decideSequence } from '../../../src/low-level/decide-sequence.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { decideTurn } from '../../../src/shared/fifo/reconcile/decide.ts';
 
 const origin = 'aaaaaaaaaaaa';
 
@@ -11,7 +11,7 @@ const origin = 'aaaaaaaaaaaa';
 function decide(stamp: number, known: Partial<Cursor['source']>, cursor: Partial<Cursor> = {}) {
   const source = { origin, epoch: 5, seq: 3, stamp: 100, head: 200, headSeq: 4, ...known };
   const held = { ...freshCursor(5, 1), last: 3, started: 4, runId: 'a', leaseMs: 9, source };
-  return decideSequence(
+  return decideTurn(
     { record: { ...held, ...cursor }, version: '1' as never, writtenAtMs: 0, nowMs: 0 },
     {
       epoch: 5,
@@ -21,25 +21,27 @@ function decide(stamp: number, known: Partial<Cursor['source']>, cursor: Partial
       isTombstone: false,
       source: { origin, stamp, previous: 100 },
     },
-    { runId: 'b', leaseMs: 9, by: 7 },
-    1,
-  ).kind;
+    { by: 7 },
+  );
 }
 
 test.each([
   ['handled', 3],
   ['skipped', 2],
 ])('a newer message with the running sequence number is set aside, after a %s one', (_, seq) =>
-  expect(decide(400, { seq })).toBe('aside'),
+  expect(decide(400, { seq })).toEqual({ kind: 'move', reason: 'restore' }),
 );
 
 test('a stamp that an earlier version has left in the cursor is ignored', () =>
-  expect(decide(400, { seq: 1, headSeq: 2 })).toBe('busy'));
+  expect(decide(400, { seq: 1, headSeq: 2 })).toMatchObject({ kind: 'wait', reason: 'busy' }));
 
 test.each([
   ['is running', {}],
   ['has lost its lease', { leaseMs: 0 }],
   ['has failed', { runId: '', attempts: 1 }],
 ])('a rolled-back message does not run once its replacement %s', (_, cursor) =>
-  expect(decide(150, {}, cursor)).toBe('lost'),
+  expect(decide(150, {}, cursor)).toMatchObject({
+    kind: 'ack',
+    letter: { reason: 'sequenceReused' },
+  }),
 );

@@ -1,9 +1,6 @@
-import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { createDedup } from '../../../src/low-level/dedup.ts';
-import { createInbox } from '../../../src/low-level/inbox.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
@@ -114,31 +111,6 @@ describe('outbox and publishers', () => {
       ['k', 1, 'k'],
       ['k', 1, 'k'],
     ]);
-  });
-
-  test('a message sent by an inbox handler that then throws twice is received once', async () => {
-    const { outbox, relay, db, topic, received } = await setUp();
-    let runs = 0;
-    const handle = createInbox<Transaction>({
-      consumer: 'c',
-      store: firestoreInbox(db, system.clock, 'ptk-dedup'),
-      outbox: outbox(),
-      system,
-      log: silentLog,
-    })(async (_, { send }) => {
-      await send({ topic, data: Buffer.from('receipt') });
-      if (++runs < 3) throw new Error('not yet');
-    });
-    const message = testMessage({ attributes: { 'ptk-key': 'k' } });
-    for (const verdict of ['failed', 'failed', 'processed', 'duplicate']) {
-      expect(await handle(message, { signal: new AbortController().signal })).toMatchObject({
-        reason: verdict,
-      });
-      await relay()();
-    }
-    await expect
-      .poll(() => received.map(({ key, data }) => [key, data]))
-      .toEqual([['k>0', 'receipt']]);
   });
 
   test('publish resolves only after Pub/Sub has accepted the message', async () => {

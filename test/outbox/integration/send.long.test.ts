@@ -114,11 +114,11 @@ describe('send', () => {
       .toEqual(['steps k>0 s 1 1', 'steps k>1 s 2 two', 'steps k>2 s 3 3']);
   });
 
-  test('delays, also by the low-level `deliverAtMs`, and two consumers do not replace each other’s message', async () => {
+  test('delays until `deliverAt`, and two consumers do not replace each other’s message', async () => {
     const ptk = await connectedAnew();
     const dueAtMs = Date.now() + hourMs;
     const remind: TransactionHandler = (_, { send }) =>
-      send({ topic: 'calls', json: {}, deliverAtMs: dueAtMs });
+      send({ topic: 'calls', json: {}, deliverAt: new Date(dueAtMs) });
     await ptk.subscribe('second', remind, { topic: 'orders', transaction: true });
     await handleOne(ptk, remind);
     await expect.poll(() => delayed(ptk)).toMatchObject([{ dueAtMs }, { dueAtMs }]);

@@ -1,153 +1,81 @@
 import { describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing, upTo } from '../../support/setups/emulator-sequencing.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
 const setUp = () => sequencing(databases, system);
-const down = new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 
-describe.concurrent('direct mode', () => {
-  test('numbers and publishes, and writes no entries', async () => {
-    const { sequencer, publisher, entries, counter } = setUp();
-    const { publish } = sequencer({ mode: 'direct' });
-    const given = await Promise.all(upTo(3).map((n) => publish(draft(`k${n}`))));
-    expect(given.map(({ sequence, messageId }) => [sequence, messageId])).toEqual([
-      [1, 'm1'],
-      [2, 'm2'],
-      [3, 'm3'],
-    ]);
-    expect(publisher.numbers()).toEqual([1, 2, 3]);
-    expect([await entries(), await counter()]).toMatchObject([[], { next: 4, topic: 't' }]);
+describe.concurrent('the mode of a sequencer', () => {
+  test.each(['direct', 'Compact', '', 1])('is refused if it is %j', (mode) => {
+    const create = () => setUp().sequencer({ mode: mode as never });
+    expect(create).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS' }));
+    expect(create).toThrow(/createSequencer: mode is .*; it must be outbox or compact/);
   });
 
-  test('shares its counter with publishers in outbox mode', async () => {
-    const { sequencer, client, streams } = setUp();
-    const [direct, other] = [
-      sequencer({ mode: 'direct' }),
-      sequencer({ streams: streams(client()) }),
-    ];
-    const given = [
-      await direct.publish(draft('a')),
-      await other.publish(draft('b')),
-      await direct.publish(draft('c')),
-    ];
-    expect(given.map(({ sequence }) => sequence)).toEqual([1, 2, 3]);
-  });
-
-  test.each(['answer-lost', 'fail-before'] as const)(
-    'has no gaps or repeated sequence numbers despite the commit fault %s',
-    async (kind) => {
-      const { sequencer, publisher, failCommits, counter } = setUp();
-      const { publish } = sequencer({ mode: 'direct' });
-      await publish(draft('k1'));
-      failCommits(kind, 1);
-      expect(
-        (await Promise.all([publish(draft('k2')), publish(draft('k3'))])).map(
-          ({ sequence }) => sequence,
-        ),
-      ).toEqual([2, 3]);
-      expect(publisher.numbers()).toEqual([1, 2, 3]);
-      expect(await counter()).toMatchObject({ next: 4, rev: 2 });
-    },
-  );
-
-  test.each([
-    ['outbox', 2, [1, 3, 2]],
-    ['direct', 4, [1, 3, 4]],
-  ] as const)(
-    'a lost commit response leaves a gap only if a direct publisher wrote next (%s)',
-    async (mode, sequence, numbers) => {
-      const { sequencer, publisher, client, streams } = setUp();
-      const other = sequencer({ streams: streams(client()), mode });
-      await other.publish(draft('k1'));
-      const store = streams();
-      let faults = 1;
-      const lossy: StreamStore = {
-        ...store,
-        async append(...args) {
-          const applied = await store.append(...args);
-          if (faults-- <= 0) return applied;
-          await other.publish(draft('k3'));
-          throw new ToolkitError('STORE_UNAVAILABLE', 'the answer was lost');
-        },
-      };
-      expect(
-        await sequencer({ mode: 'direct', streams: lossy }).publish(draft('k2')),
-      ).toMatchObject({ sequence });
-      expect(publisher.numbers()).toEqual(numbers);
-    },
-  );
-
-  test('a failed publish names the missing sequence number, and later messages are published', async () => {
-    const { sequencer, publisher } = setUp();
-    const { publish } = sequencer({ mode: 'direct' });
-    publisher.refusal = (_, [message]) => (message?.orderingKey === 'b' ? down : undefined);
-    const given = await Promise.allSettled(
-      ['a', 'b', 'a'].map((orderingKey, index) => publish(draft(`k${index}`, { orderingKey }))),
+  test('compact is refused with strict order, which needs a relay', () => {
+    expect(() => setUp().sequencer({ mode: 'compact', topicOrder: 'strict' })).toThrow(
+      'topicOrder "strict" needs mode "outbox"',
     );
-    expect(given).toEqual([
-      { status: 'fulfilled', value: expect.objectContaining({ sequence: 1 }) },
-      {
-        status: 'rejected',
-        reason: expect.objectContaining({
-          code: 'SERVICE_UNAVAILABLE',
-          message: expect.stringMatching(
-            /^sequence number 2 of stream s \(epoch \d+\) is not published: down$/,
-          ),
-        }),
-      },
-      { status: 'fulfilled', value: expect.objectContaining({ sequence: 3 }) },
-    ]);
-    expect(publisher.numbers()).toEqual([1, 3]);
+  });
+});
+
+describe.concurrent('a stored counter with a run id, whose numbers have no entries', () => {
+  const epoch = 1_767_225_600_000;
+  async function withCounter() {
+    const parts = setUp();
+    await parts.db
+      .doc('ptk-streams/s')
+      .set({ v: 1, next: 4, epoch, rev: 3, topic: 't', runId: 'r' });
+    return parts;
+  }
+
+  test.each(['outbox', 'compact'] as const)('continues in mode %s', async (mode) => {
+    const { sequencer, publisher, counter } = await withCounter();
+    const { publish, close } = sequencer({ mode });
+    expect(await publish(draft('k4'))).toMatchObject({ epoch, sequence: 4 });
+    expect(await publish(draft('k5'))).toMatchObject({ epoch, sequence: 5 });
+    expect(await publish(draft('k4'))).toMatchObject({ epoch, sequence: 4 });
+    await close();
+    expect([publisher.numbers(), await counter()]).toMatchObject([[4, 5], { epoch, next: 6 }]);
   });
 
-  test('a rejected group is bisected, and a tombstone replaces the rejected message', async () => {
-    const { sequencer, publisher } = setUp();
-    const { publish } = sequencer({ mode: 'direct' });
-    let requests = 0;
-    publisher.refusal = (_, messages) => {
-      requests += 1;
-      const isMeant = messages.some(
-        ({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone'],
-      );
-      return isMeant ? new ToolkitError('REFUSED', 'no') : undefined;
-    };
-    const given = await Promise.allSettled(upTo(3).map((n) => publish(draft(`k${n}`))));
-    expect(given.map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'fulfilled']);
-    expect(given[1]).toMatchObject({
+  test('continues in a transaction', async () => {
+    const { sequencer, db, relay, publisher, counter } = await withCounter();
+    await db.runTransaction((tx) => sequencer().publishWithin(tx, draft('k4')));
+    await relay()();
+    expect([publisher.numbers(), await counter()]).toMatchObject([[4], { epoch, next: 5 }]);
+  });
+});
+
+test('a rejected group of 100 is bisected in few requests, and a tombstone replaces the rejected message', async () => {
+  const { sequencer, publisher } = setUp();
+  const { publish, close } = sequencer();
+  let requests = 0;
+  publisher.refusal = (_, messages) => {
+    requests += 1;
+    const isMeant = messages.some(
+      ({ attributes }) => attributes['ptk-key'] === 'k2' && !attributes['ptk-tombstone'],
+    );
+    return isMeant ? new ToolkitError('REFUSED', 'no') : undefined;
+  };
+  const given = await Promise.allSettled(upTo(100).map((n) => publish(draft(`k${n}`))));
+  await close();
+  expect(given.filter(({ status }) => status === 'rejected')).toMatchObject([
+    {
       reason: {
         code: 'REFUSED',
         message: expect.stringMatching(/^sequence number 2 of stream s /),
       },
-    });
-    expect(
-      publisher.published.map(({ message: { attributes } }) => [
-        attributes['ptk-seq'],
-        attributes['ptk-tombstone'],
-      ]),
-    ).toEqual([
-      ['1', undefined],
-      ['2', 'refused'],
-      ['3', undefined],
-    ]);
-    requests = 0;
-    await Promise.allSettled(upTo(100).map((n) => publish(draft(`k${n}`))));
-    expect(requests).toBeLessThanOrEqual(16);
-  });
-
-  test('rejects transactions and strict order, which both need a relay', async () => {
-    const { sequencer, db } = setUp();
-    const { publishWithin } = sequencer({ mode: 'direct' });
-    await expect(db.runTransaction((tx) => publishWithin(tx, draft('k')))).rejects.toMatchObject({
-      code: 'INVALID_SETTINGS',
-    });
-    expect(() => sequencer({ mode: 'direct', topicOrder: 'strict' })).toThrow(
-      'topicOrder "strict" needs mode "outbox"',
-    );
-  });
+    },
+  ]);
+  const sent = publisher.published.map(({ message }) => message.attributes);
+  expect(sent.filter((one) => one['ptk-tombstone'])).toMatchObject([
+    { 'ptk-seq': '2', 'ptk-tombstone': 'refused' },
+  ]);
+  expect(publisher.numbers().toSorted((a, b) => a - b)).toEqual(upTo(100));
+  expect(requests).toBeLessThanOrEqual(16);
 });
 
 describe.concurrent('sequencer options', () => {

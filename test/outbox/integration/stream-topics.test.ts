@@ -38,7 +38,7 @@ describe.concurrent('the topic of a stream', () => {
     ]);
   });
 
-  test.each(['outbox', 'direct'] as const)(
+  test.each(['outbox', 'compact'] as const)(
     'is set by the publisher that commits first, in mode %s',
     async (mode) => {
       const { sequencer, client, streams } = setUp();

@@ -33,6 +33,7 @@ const ways: Record<
     createPublisher({ publisher: port('publisher'), topic: 't', system: manualSystem() })(draft),
   'a sequencer': (draft, port) => sequencer(port).publish(draft),
   'a strict sequencer': (draft, port) => sequencer(port, { topicOrder: 'strict' }).publish(draft),
+  'a compact sequencer': (draft, port) => sequencer(port, { mode: 'compact' }).publish(draft),
   'a sequencer within a transaction': (draft, port) => sequencer(port).publishWithin({}, draft),
   'a sequencer with a list': (draft, port) => sequencer(port).publishWithin({}, [good, draft]),
   'an outbox': (draft, port) => outbox(port).add({}, draft),
@@ -87,7 +88,12 @@ const keyed = [
   'an outbox',
   'a delay',
 ];
-const streamed = ['a sequencer', 'a sequencer within a transaction', 'an outbox'];
+const streamed = [
+  'a sequencer',
+  'a compact sequencer',
+  'a sequencer within a transaction',
+  'an outbox',
+];
 test.each<[string, object, string]>([
   ...keyed.flatMap((way): [string, object, string][] => [
     [way, { key: 17 }, 'key is of type number'],

@@ -63,7 +63,7 @@ export const storeDependent: readonly string[] = [
   'test/connect/integration/wrapped-transactions.test.ts',
   'test/delay/integration/cancel-in-transaction.long.test.ts',
   'test/outbox/integration/flush-epochs.test.ts',
-  'test/fifo/integration/inbox-fifo-repeated-commits.test.ts',
+  'test/fifo/integration/transactional-repeated-commits.test.ts',
   // These files test CLI commands.
   'test/cli/integration/writing-commands.release.test.ts',
   'test/cli/e2e/doctor-live-steps.release.test.ts',

@@ -6,7 +6,7 @@
 
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import type { FifoCommandParts } from '../../../src/operator/streams/context.ts';
-import type { Handler, Verdict } from '../../../src/shared/core/delivery.ts';
+import type { DeliveryContext, Handler, Verdict } from '../../../src/shared/core/delivery.ts';
 import type { Message } from '../../../src/shared/core/message.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
 import type { Cursor } from '../../../src/shared/fifo/cursor.ts';
@@ -38,6 +38,9 @@ export const numbered = (sequence: number, attributes: Record<string, string> = 
   });
 
 export const context = () => ({ signal: new AbortController().signal });
+
+/** The context of a delivery from a pull with this concurrency. */
+export const pulledContext = (places: number): DeliveryContext => ({ ...context(), places });
 
 /**
  * A handler that records the sequence number of each run. Successive runs return or throw the given

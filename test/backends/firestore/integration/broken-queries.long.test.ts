@@ -13,6 +13,7 @@ import { startEmulator } from '../../../../src/emulator/server.ts';
 import { runQuery } from '../../../../src/shared/backends/firestore/queries.ts';
 import { firestoreSettings } from '../../../../src/shared/backends/firestore/settings.ts';
 import { firestoreStore } from '../../../../src/shared/backends/firestore/store.ts';
+import { system } from '../../../../src/shared/core/time.ts';
 import { writeDocuments } from '../../../support/data/full-console.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { searchSize } from '../../../support/runner/seed.ts';
@@ -43,7 +44,7 @@ async function open(client = '@google-cloud/firestore') {
     onTestFinished(() => void stop());
     return stop;
   };
-  return { db, store: firestoreStore(db, { nowMs: () => nowMs }), breakAt };
+  return { db, store: firestoreStore(db, { ...system.clock, nowMs: () => nowMs }), breakAt };
 }
 
 /**

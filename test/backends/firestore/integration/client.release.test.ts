@@ -1,16 +1,18 @@
 import { AggregateField, type Firestore, type Transaction } from '@google-cloud/firestore';
 import { afterAll, describe, expect, test } from 'vitest';
 import { seededRandom } from '../../../../src/emulator/core/faults.ts';
-import { createInbox } from '../../../../src/low-level/inbox.ts';
 import { loadFirestore } from '../../../../src/shared/backends/firestore/open.ts';
 import { firestoreSettings } from '../../../../src/shared/backends/firestore/settings.ts';
-import { firestoreInbox } from '../../../../src/shared/backends/firestore/transactions.ts';
 import { silentLog, testMessage } from '../../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../../support/databases/second-firestore.ts';
 import { isOfficial } from '../../../support/runner/official.ts';
 import { searchSize, seed } from '../../../support/runner/seed.ts';
+import {
+  firestoreKeyStores,
+  transactionalDedup,
+} from '../../../support/setups/transactional-dedup.ts';
 import { patientSystem as system } from '../../../support/time/patient-system.ts';
 import { breakStreams } from '../support/broken-streams.ts';
 
@@ -124,16 +126,19 @@ test.each([
   concurrentIfEmbedded,
   async (_, connect) => {
     const { db, projectId } = await order(connect);
-    const store = firestoreInbox(db, system.clock, 'ptk-dedup');
-    const handle = createInbox<Transaction>({ consumer: 'c', store, system, log: silentLog })(
-      async ({ messageId }, { transaction }) => {
-        const { docs } = await transaction.get(db.collection('orders/o/lines'));
-        transaction.set(
-          db.doc(`invoices/${messageId}`),
-          totalOf(docs.map((line) => line.get('cents'))),
-        );
-      },
-    );
+    const stores = firestoreKeyStores(db, system.clock);
+    const handle = transactionalDedup<Transaction>({
+      consumer: 'c',
+      ...stores,
+      system,
+      log: silentLog,
+    })(async ({ messageId }, { transaction }) => {
+      const { docs } = await transaction.get(db.collection('orders/o/lines'));
+      transaction.set(
+        db.doc(`invoices/${messageId}`),
+        totalOf(docs.map((line) => line.get('cents'))),
+      );
+    });
     const ids = Array.from({ length: transactions }, (_, index) => `m${index}`);
     const deliver = (messageId: string) =>
       handle(testMessage({ messageId, attributes: { 'ptk-key': messageId } }), {

@@ -101,11 +101,6 @@ const broken: Broken<UnderTest>[] = [
     })),
   ],
   [
-    'the inbox has its own records',
-    'the inbox writes the dedup records that `records` reads',
-    breaking(() => ({ inbox: open().store.inbox })),
-  ],
-  [
     'ready needs data',
     'ready resolves on an empty database',
     breaking(() => ({ ready: () => Promise.reject(new Error('empty')) })),

@@ -96,7 +96,6 @@ const merged = (calls: readonly Calls[]): Calls => Object.assign({}, ...calls);
 function recordStoresOf(store: Store<Transaction>) {
   const names = [
     'records',
-    'inbox',
     'cursors',
     'consumers',
     'relayLeases',
@@ -331,7 +330,6 @@ export function transactions(store: Store<Transaction>): Calls {
     'delayTransactions.setWithin': within((own) =>
       delays.setWithin(own, record as never, 'new', nowMs),
     ),
-    'inbox.transact': () => store.inbox.transact('key', async () => undefined, 1),
     'batchTransactions.transact': () =>
       store.batchTransactions.transact(dedupKeys, async () => undefined, 1),
     'cursorTransactions.transact': () =>

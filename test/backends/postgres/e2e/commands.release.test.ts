@@ -188,7 +188,7 @@ describe('migrate', () => {
 });
 
 describe('the choice of the database', () => {
-  const blocked = ['fifo', 'blocked', '--consumer', 'billing'];
+  const blocked = ['streams', 'blocked', '--consumer', 'billing'];
   const withoutConsumers = expect.stringMatching(
     /^project .*\nwarning: .*known consumers: none\n$/,
   );

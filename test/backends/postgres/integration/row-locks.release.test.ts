@@ -292,18 +292,6 @@ describe.each([
   });
 });
 
-test('a running key holds the advisory lock that version 0.3.0 tries before its handler', async () => {
-  const { ptk, schema, rows } = await begin();
-  const tried: unknown[] = [];
-  const tryLock = `select pg_try_advisory_xact_lock(hashtextextended('["${schema}","' || id || '"]', 0)) as got from ${schema}.dedup`;
-  await ptk.subscribe('orders', async () => void tried.push(...(await rows(tryLock))), {
-    transaction: true,
-  });
-  await ptk.publish('orders', { key: 'a', text: '' });
-  await ptk.settled();
-  expect([...tried, ...(await rows(tryLock))]).toEqual([{ got: false }, { got: true }]);
-});
-
 test.each([
   ['the last attempt of a key', undefined, 2, [false, true]],
   ['the only attempt in a stream', 's', 1, [true]],

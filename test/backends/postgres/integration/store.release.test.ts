@@ -2,7 +2,6 @@ import { createServer, Socket } from 'node:net';
 import { afterAll, describe, expect, test } from 'vitest';
 import { manualTime } from '../../../../src/emulator/core/time.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
-import { timedTransaction } from '../../../../src/shared/core/timed-transaction.ts';
 import { dropSchemas, newPool } from '../../../support/databases/postgres-schemas.ts';
 import {
   effectsIn,
@@ -19,29 +18,6 @@ const nextSchema = reusedSchemas();
 
 describe('Store on Postgres', () =>
   storeContract({ test }, async () => emptyStore({ schema: await nextSchema() })));
-
-test('a transaction that waits for the connection of another handler does not time out', async () => {
-  const { store } = await emptyStore({}, newPool({ max: 1 }));
-  const time = manualTime();
-  const transact = (key: string, work: () => Promise<undefined>) =>
-    timedTransaction(
-      time,
-      10_000,
-      (timed: typeof work) => store.inbox.transact(key, timed, 1),
-      work,
-      store.inbox,
-    );
-  const [begun, ended] = [Promise.withResolvers<void>(), Promise.withResolvers<undefined>()];
-  const first = transact('a', () => {
-    begun.resolve();
-    return ended.promise;
-  });
-  await begun.promise;
-  const both = Promise.all([first, transact('b', async () => undefined)]);
-  await time.advance(60_000);
-  ended.resolve(undefined);
-  expect(await both).toEqual(['nothing', 'nothing']);
-});
 
 test('a closed store refuses calls with an error that callers do not retry, and leaves no socket open to a silent server', async () => {
   const sockets: Socket[] = [];

@@ -101,6 +101,30 @@ export function batchTransactionsContract<Transaction>(
     assert.deepEqual(await applied(), [false]);
   });
 
+  test('concurrent transactions on one key lose no update, and a contended transaction writes nothing', async () => {
+    const { store, write, isWritten } = await open();
+    const documentId = `contract-${system.randomId()}`;
+    const isCommitted = new Map<string, boolean>();
+    let tries = 0;
+    const raise = async (): Promise<void> => {
+      const id = `${documentId}-${++tries}`;
+      const transacted = await store.batchTransactions.transact(
+        [documentId],
+        async ([stored], transaction) => {
+          await write(transaction, id);
+          const record = dedupRecordOf('a', (stored?.record.rev ?? 0) + 1);
+          return { records: [{ documentId, record, keepMs: 60_000 }], cursors: [] };
+        },
+        60_000,
+      );
+      isCommitted.set(id, transacted === 'committed');
+      if (transacted !== 'committed') return raise();
+    };
+    await Promise.all([1, 2, 3, 4, 5].map(raise));
+    assert.equal((await store.records.get(documentId))?.record.rev, 5);
+    for (const [id, expected] of isCommitted) assert.equal(await isWritten(id), expected);
+  });
+
   test('a transaction that writes a record without reading it commits only at the expected version', async () => {
     const { store, write, isWritten } = await open();
     const documentId = `contract-${system.randomId()}`;

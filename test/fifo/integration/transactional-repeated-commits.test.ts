@@ -8,12 +8,12 @@ import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { storeUnderTest } from '../../support/databases/store-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
-import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
+import { transactionalFifo } from '../../support/setups/connect-fifo.ts';
 import { context, numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { withoutPauses } from '../../support/time/clocks.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
-import { deliverAll } from '../support/emulator-inbox-fifo.ts';
+import { deliverAll } from '../support/emulator-transactional-fifo.ts';
 
 const { time, ...manual } = manualSystem();
 const system = { ...manual, clock: withoutPauses(time) };
@@ -39,11 +39,12 @@ async function consumer(
   await ready();
   const data = userData({ projectId, firestore });
   const runs: number[] = [];
-  const handle = connectInboxFifo({
+  const handle = transactionalFifo({
     consumer: 'c',
     store: intercept(store.cursors),
     transactions: store.cursorTransactions,
-    inbox: store.inbox,
+    records: store.records,
+    batchTransactions: store.batchTransactions,
     system,
     log: silentLog,
     deadLetters: keptDeadLetters(),

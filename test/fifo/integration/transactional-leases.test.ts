@@ -7,11 +7,11 @@ import { withoutPauses } from '../../support/time/clocks.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 import {
   deliverAll,
-  type InboxHandler,
-  inboxFifo,
+  type StreamHandler,
   summing,
+  transactionalStreams,
   writing,
-} from '../support/emulator-inbox-fifo.ts';
+} from '../support/emulator-transactional-fifo.ts';
 
 const { time, ...manual } = manualSystem();
 const system = { ...manual, clock: withoutPauses(time) };
@@ -23,7 +23,7 @@ const leaseMs = 15_000;
 const renewEveryMs = leaseMs / 3;
 
 test('a process that dies in a transaction holds the cursor only until its lease expires', async () => {
-  const { db, client, process, cursor } = inboxFifo(databases, system);
+  const { db, client, process, cursor } = transactionalStreams(databases, system);
   const dead = client();
   const begun = gate();
   const hangs = process(
@@ -45,7 +45,7 @@ test('a process that dies in a transaction holds the cursor only until its lease
 });
 
 test('lease renewals with lost responses never move the cursor back', async () => {
-  const { client, process, cursor } = inboxFifo(databases, system);
+  const { client, process, cursor } = transactionalStreams(databases, system);
   const over = client();
   const store = firestoreFifoStore(over, system.clock);
   let puts = 0;
@@ -56,7 +56,7 @@ test('lease renewals with lost responses never move the cursor back', async () =
     renewed.open();
     throw new ToolkitError('STORE_UNAVAILABLE', 'no answer');
   };
-  const renewing: InboxHandler = async (message, own) => {
+  const renewing: StreamHandler = async (message, own) => {
     await summing(over)(message, own);
     // Forces one lease renewal per transaction, while the transaction handles its first message.
     if ((await cursor())?.last !== Number(message.attributes['ptk-seq']) - 1) return;

@@ -12,11 +12,11 @@ import { context, numbered } from '../../support/setups/memory-fifo-processes.ts
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 import {
   deliverAll,
-  type InboxHandler,
-  inboxFifo,
+  type StreamHandler,
   summing,
+  transactionalStreams,
   writing,
-} from '../support/emulator-inbox-fifo.ts';
+} from '../support/emulator-transactional-fifo.ts';
 
 const databases = await firestoreDatabases();
 const processed = (count: number) => Array(count).fill(ack('processed'));
@@ -32,9 +32,9 @@ async function commitsIn(db: Firestore) {
     .size;
 }
 
-describe('inboxFifo', () => {
+describe('a transactional handler of a stream', () => {
   test('writes the effects, dedup records and cursor of consecutive messages in one commit', async () => {
-    const { db, process, cursor, effects, count } = inboxFifo(databases);
+    const { db, process, cursor, effects, count } = transactionalStreams(databases);
     expect(await deliverAll(process(writing(db)), [3, 2, 5, 4, 1])).toEqual(processed(5));
     expect((await effects()).map(({ seq }) => seq).sort()).toEqual(upTo(5));
     expect(await count('ptk-dedup')).toBe(5);
@@ -43,7 +43,7 @@ describe('inboxFifo', () => {
   });
 
   test('messages that arrive together share one cursor read and batch their dedup reads', async () => {
-    const { client, process } = inboxFifo(databases);
+    const { client, process } = transactionalStreams(databases);
     const db = client();
     let reads = 0;
     const send = Reflect.get(db, 'requestStream').bind(db);
@@ -65,16 +65,16 @@ describe('inboxFifo', () => {
   ])(
     'a key that another stream commits during the handler is a duplicate, if it %s',
     async (_, { hasFailed, checks }) => {
-      const { db, process, cursor, effects } = inboxFifo(databases);
+      const { db, process, cursor, effects } = transactionalStreams(databases);
       const transactions = firestoreFifoTransactions(db, system.clock);
       // Keeps one transaction open, because other transactions then read their deduplication
       // records without a lock.
       const open = Promise.withResolvers<never>();
       void transactions.transact('open', () => open.promise).catch(() => {});
       onTestFinished(() => open.reject(new Error('the test has ended')));
-      const deliver = (stream: string, handler: InboxHandler) =>
+      const deliver = (stream: string, handler: StreamHandler) =>
         process(handler, { transactions })(numbered(1, { 'ptk-stream': stream }), context());
-      const write: InboxHandler = async ({ attributes }, { transaction }) =>
+      const write: StreamHandler = async ({ attributes }, { transaction }) =>
         void transaction.create(db.collection('effects').doc(), {
           stream: attributes['ptk-stream'],
         });
@@ -95,7 +95,7 @@ describe('inboxFifo', () => {
   );
 
   test('the transactions of several streams share their reads of dedup records', async () => {
-    const { db, process } = inboxFifo(databases);
+    const { db, process } = transactionalStreams(databases);
     const getAll = vi.spyOn(db, 'getAll');
     const real = firestoreFifoTransactions(db, system.clock);
     // The streams may get their leases in different turns of the event loop. This promise makes
@@ -119,7 +119,7 @@ describe('inboxFifo', () => {
   });
 
   test('a message is acked even if another process claims the stream right after the commit', async () => {
-    const { db, process } = inboxFifo(databases);
+    const { db, process } = transactionalStreams(databases);
     const real = firestoreFifoTransactions(db, system.clock);
     const transact: typeof real.transact = async (...args) => {
       const answer = await real.transact(...args);
@@ -132,7 +132,7 @@ describe('inboxFifo', () => {
   });
 
   test('starts a new transaction when a message reads what an earlier message wrote', async () => {
-    const { db, process, cursor } = inboxFifo(databases);
+    const { db, process, cursor } = transactionalStreams(databases);
     expect(await deliverAll(process(summing(db)), [3, 2, 4, 1])).toEqual(processed(4));
     expect((await db.doc('sums/s').get()).get('had')).toBe('1 2 3 4 ');
     expect(await cursor()).toMatchObject({ last: 4 });
@@ -140,8 +140,8 @@ describe('inboxFifo', () => {
   });
 
   test('starts a new transaction for a query after a write', async () => {
-    const { db, process, effects } = inboxFifo(databases);
-    const counting: InboxHandler = async ({ attributes }, { transaction }) => {
+    const { db, process, effects } = transactionalStreams(databases);
+    const counting: StreamHandler = async ({ attributes }, { transaction }) => {
       const { size } = await transaction.get(db.collection('effects'));
       transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), { before: size });
     };
@@ -150,7 +150,7 @@ describe('inboxFifo', () => {
   });
 
   test('a failed message writes nothing and uses an attempt, and earlier messages commit', async () => {
-    const { db, process, cursor, effects } = inboxFifo(databases);
+    const { db, process, cursor, effects } = transactionalStreams(databases);
     let failures = 1;
     const handle = process(async (message, own) => {
       await writing(db)(message, own);
@@ -166,7 +166,7 @@ describe('inboxFifo', () => {
     const failure = {
       name: 'Error',
       code: '',
-      place: expect.stringContaining('inbox-fifo.long.test.ts:'),
+      place: expect.stringContaining('transactional.long.test.ts:'),
     };
     expect(failed.docs.map((document) => document.data())).toMatchObject([
       { attempts: 1, seqRef: { sequence: 3 }, failure },
@@ -177,7 +177,7 @@ describe('inboxFifo', () => {
   });
 
   test.each([10, 14])('a read that is interrupted with status %i uses no attempt', async (code) => {
-    const { db, client, process, cursor, deadLetters } = inboxFifo(databases);
+    const { db, client, process, cursor, deadLetters } = transactionalStreams(databases);
     const over = client();
     const transactions = firestoreFifoTransactions(losing(over, 2, code), system.clock);
     const handle = process(summing(over), {
@@ -194,7 +194,7 @@ describe('inboxFifo', () => {
   });
 
   test('a message that needs its predecessor’s uncommitted write reruns without using an attempt', async () => {
-    const { db, process, cursor, deadLetters } = inboxFifo(databases);
+    const { db, process, cursor, deadLetters } = transactionalStreams(databases);
     const opened = db.doc('accounts/a');
     const handle = process(
       async ({ attributes }, { transaction }) => {
@@ -213,12 +213,12 @@ describe('inboxFifo', () => {
     ]);
   });
 
-  test.each<[string, InboxHandler]>([
+  test.each<[string, StreamHandler]>([
     ['failed for the last time', () => Promise.reject(new Error('poison'))],
     ['dead-lettered its message', async () => deadLetter('refused', 'no account')],
   ])('the writes of a handler that %s are discarded, and the stream continues', async (_, ends) => {
-    const { db, process, cursor, effects, deadLetters } = inboxFifo(databases);
-    const handle: InboxHandler = async (message, own) => {
+    const { db, process, cursor, effects, deadLetters } = transactionalStreams(databases);
+    const handle: StreamHandler = async (message, own) => {
       await writing(db)(message, own);
       if (message.attributes['ptk-seq'] === '2') return ends(message, own);
     };
@@ -234,7 +234,7 @@ describe('inboxFifo', () => {
   });
 
   test('a write that is rejected at commit fails only its own message', async () => {
-    const { db, process, cursor, effects } = inboxFifo(databases);
+    const { db, process, cursor, effects } = transactionalStreams(databases);
     await db.doc('effects/2').create({ seq: 0 });
     const verdicts = await deliverAll(
       process(writing(db), { options: { maxAttempts: 2 } }),
@@ -251,8 +251,8 @@ describe('inboxFifo', () => {
   });
 
   test('an oversized write counts as a failed attempt, not as an outage', async () => {
-    const { db, process, cursor } = inboxFifo(databases);
-    const handle: InboxHandler = async ({ attributes }, { transaction }) => {
+    const { db, process, cursor } = transactionalStreams(databases);
+    const handle: StreamHandler = async ({ attributes }, { transaction }) => {
       transaction.set(db.doc(`effects/${attributes['ptk-seq']}`), {
         text: attributes['ptk-seq'] === '2' ? 'x'.repeat(1_100_000) : '',
       });
@@ -263,8 +263,8 @@ describe('inboxFifo', () => {
   });
 
   test('a message with no attempts left is parked and blocks its stream', async () => {
-    const { db, process, cursor, count } = inboxFifo(databases);
-    const poisoned: InboxHandler = async (message, own) => {
+    const { db, process, cursor, count } = transactionalStreams(databases);
+    const poisoned: StreamHandler = async (message, own) => {
       if (message.attributes['ptk-seq'] === '2') throw new Error('poison');
       await writing(db)(message, own);
     };
@@ -277,7 +277,7 @@ describe('inboxFifo', () => {
   });
 
   test('a failed message that is too large to park blocks its stream and is nacked', async () => {
-    const { process, cursor, count } = inboxFifo(databases);
+    const { process, cursor, count } = transactionalStreams(databases);
     const poisoned = process(() => Promise.reject(new Error('poison')), {
       options: { maxAttempts: 1 },
     });
@@ -290,7 +290,7 @@ describe('inboxFifo', () => {
   });
 
   test('a key with two sequence numbers runs once, and the cursor passes both', async () => {
-    const { db, process, cursor, effects } = inboxFifo(databases);
+    const { db, process, cursor, effects } = transactionalStreams(databases);
     const handle = process(writing(db));
     const copy = (number: number): Message => numbered(number, { 'ptk-key': 'one' });
     const verdicts = await Promise.all([2, 1].map((number) => handle(copy(number), context())));
@@ -301,7 +301,7 @@ describe('inboxFifo', () => {
   test.each(['answer-lost', 'fail-before'] as const)(
     'a commit with the fault %s has its effects once',
     async (kind) => {
-      const { db, process, cursor, effects, fail } = inboxFifo(databases);
+      const { db, process, cursor, effects, fail } = transactionalStreams(databases);
       const handle = process(writing(db));
       await deliverAll(handle, [1]);
       fail(kind);
@@ -318,7 +318,7 @@ describe('inboxFifo', () => {
   );
 
   test('a commit whose response is lost is looked up, and its messages do not run again', async () => {
-    const { db, client, process, cursor } = inboxFifo(databases);
+    const { db, client, process, cursor } = transactionalStreams(databases);
     const over = client();
     const real = firestoreFifoTransactions(over, system.clock);
     let losses = 1;
@@ -343,7 +343,7 @@ describe('inboxFifo', () => {
   });
 
   test('parked messages run in order and are then deleted', async () => {
-    const { db, process, cursor, count } = inboxFifo(databases);
+    const { db, process, cursor, count } = transactionalStreams(databases);
     const handle = process(summing(db), { options: { holdMs: 0 } });
     expect((await deliverAll(handle, [3, 4, 2])).map(({ reason }) => reason)).toEqual(
       Array(3).fill('parked'),
@@ -356,26 +356,8 @@ describe('inboxFifo', () => {
     ]).toEqual(['1 2 3 4 ', 0, 4]);
   });
 
-  test('a handler’s sends are published once, in order', async () => {
-    const { process, relay, publisher } = inboxFifo(databases);
-    const sending: InboxHandler = async ({ attributes }, { send }) => {
-      await send({
-        topic: 't',
-        data: Buffer.from(`after ${attributes['ptk-seq']}`),
-        stream: 'out',
-      });
-    };
-    await deliverAll(process(sending), [2, 3, 1]);
-    await relay()();
-    expect(publisher.published.map(({ message: { data } }) => `${data}`)).toEqual([
-      'after 1',
-      'after 2',
-      'after 3',
-    ]);
-  });
-
-  test('a message without a stream goes through the inbox', async () => {
-    const { db, process, effects } = inboxFifo(databases);
+  test('a message without a stream runs once, in a transaction of its own', async () => {
+    const { db, process, effects } = transactionalStreams(databases);
     const handle = process(async (_, { transaction }) => {
       transaction.create(db.doc('effects/free'), { seq: 0 });
     });
@@ -388,7 +370,7 @@ describe('inboxFifo', () => {
   });
 
   test('three processes that each get all messages shuffled apply each once and in order', async () => {
-    const { db, process, cursor } = inboxFifo(databases);
+    const { db, process, cursor } = transactionalStreams(databases);
     let waiting = [5, 3, 1, 4, 2, 8, 7, 6];
     const processes = [1, 2, 3].map(() =>
       process(summing(db), { options: { commitEvery: 3, holdMs: 300 } }),

@@ -1,14 +1,17 @@
 import type { Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { createInbox } from '../../../src/low-level/inbox.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
-import { ack, deadLetter, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
-import type { InboxContext, InboxStore } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import {
+  firestoreKeyStores,
+  type KeyStores,
+  type TransactionalHandler,
+  transactionalDedup,
+} from '../../support/setups/transactional-dedup.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -24,12 +27,12 @@ function setUp() {
   const db = database.client();
   const warnings: string[] = [];
   const log: Log = { ...silentLog, warn: (fields) => warnings.push(JSON.stringify(fields)) };
-  const store = (client = db) => firestoreInbox(client, system.clock, 'ptk-dedup');
-  const inbox = (over: InboxStore<Transaction> = store()) =>
-    createInbox({ consumer: 'c', store: over, system, log });
+  const store = (client = db) => firestoreKeyStores(client, system.clock);
+  const layer = (over: KeyStores<Transaction> = store()) =>
+    transactionalDedup({ consumer: 'c', ...over, system, log });
   const account = db.doc('accounts/a');
   const handler = Object.assign(
-    async (_: unknown, { transaction }: InboxContext<Transaction>) => {
+    async (_: unknown, { transaction }: { readonly transaction: Transaction }) => {
       handler.runs += 1;
       const balance = (await transaction.get(account)).get('balance') ?? 0;
       transaction.set(account, { balance: balance + 10 });
@@ -41,7 +44,7 @@ function setUp() {
     db,
     warnings,
     store,
-    inbox,
+    layer,
     account,
     handler,
     balance: async () => (await account.get()).get('balance'),
@@ -56,10 +59,10 @@ function setUp() {
   };
 }
 
-describe('inbox on firestore', () => {
+describe('a transactional handler on Firestore', () => {
   test('the effect and the dedup record are written in one commit', async () => {
-    const { db, inbox, account, handler, balance, marker } = setUp();
-    expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
+    const { db, layer, account, handler, balance, marker } = setUp();
+    expect(await layer()(handler)(message, context())).toEqual(ack('processed'));
     expect(await balance()).toBe(10);
     expect(await marker()).toMatchObject({
       v: 1,
@@ -73,16 +76,16 @@ describe('inbox on firestore', () => {
   });
 
   test('a later duplicate is acked and does not run', async () => {
-    const { inbox, handler, balance } = setUp();
-    await inbox()(handler)(message, context());
-    expect(await inbox()(handler)(message, context())).toEqual(ack('duplicate'));
+    const { layer, handler, balance } = setUp();
+    await layer()(handler)(message, context());
+    expect(await layer()(handler)(message, context())).toEqual(ack('duplicate'));
     expect(handler.runs).toBe(1);
     expect(await balance()).toBe(10);
   });
 
   test('20 copies at once in five processes have one effect, and none is acked without it', async () => {
-    const { client, store, inbox, handler, balance } = setUp();
-    const processes = Array.from({ length: 5 }, () => inbox(store(client()))(handler));
+    const { client, store, layer, handler, balance } = setUp();
+    const processes = Array.from({ length: 5 }, () => layer(store(client()))(handler));
     const deliveries = processes.flatMap((deliver) =>
       Array.from({ length: 4 }, () => deliver(message, context())),
     );
@@ -103,23 +106,23 @@ describe('inbox on firestore', () => {
     'a handler that throws stores only its failure, and is retried (%i attempts allowed)',
     async (maxAttempts) => {
       const { store, account, handler, balance, marker } = setUp();
-      const inbox = createInbox({
+      const layer = transactionalDedup({
         consumer: 'c',
-        store: store(),
+        ...store(),
         system,
         log: silentLog,
         options: { maxAttempts },
       });
-      const failing: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      const failing: TransactionalHandler<Transaction> = async (_, { transaction }) => {
         transaction.set(account, { balance: 99 });
         throw new RangeError('boom');
       };
       for (const attempts of [1, 2]) {
-        expect(await inbox(failing)(message, context())).toEqual(nack('failed'));
+        expect(await layer(failing)(message, context())).toEqual(nack('failed'));
         const failure = {
           name: 'RangeError',
           code: '',
-          place: expect.stringContaining('inbox.long.test.ts:'),
+          place: expect.stringContaining('transactional.long.test.ts:'),
           failedAt: expect.anything(),
         };
         expect([await balance(), await marker()]).toEqual([
@@ -127,7 +130,7 @@ describe('inbox on firestore', () => {
           expect.objectContaining({ state: 'failed', attempts, failure }),
         ]);
       }
-      expect(await inbox(handler)(message, context())).toEqual(ack('processed'));
+      expect(await layer(handler)(message, context())).toEqual(ack('processed'));
       expect([await balance(), await marker()]).toEqual([
         10,
         expect.objectContaining({ state: 'done' }),
@@ -136,24 +139,24 @@ describe('inbox on firestore', () => {
   );
 
   test('a failure after a duplicate has succeeded leaves the dedup record done', async () => {
-    const { inbox, handler, balance, marker } = setUp();
-    const overtaken: Handler<InboxContext<Transaction>> = async () => {
-      await inbox()(handler)(message, context());
+    const { layer, handler, balance, marker } = setUp();
+    const overtaken: TransactionalHandler<Transaction> = async () => {
+      await layer()(handler)(message, context());
       throw new Error('boom');
     };
-    expect(await inbox()(overtaken)(message, context())).toEqual(ack('duplicate'));
+    expect(await layer()(overtaken)(message, context())).toEqual(ack('duplicate'));
     expect([await balance(), (await marker())?.state]).toEqual([10, 'done']);
   });
 
   test.each([nack('early'), deadLetter('refused', 'no')])(
     'a verdict other than ack ($kind) writes nothing and is returned',
     async (verdict) => {
-      const { inbox, account, balance, marker } = setUp();
-      const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      const { layer, account, balance, marker } = setUp();
+      const handler: TransactionalHandler<Transaction> = async (_, { transaction }) => {
         transaction.set(account, { balance: 99 });
         return verdict;
       };
-      expect(await inbox()(handler)(message, context())).toMatchObject(verdict);
+      expect(await layer()(handler)(message, context())).toMatchObject(verdict);
       expect([await balance(), await marker()]).toEqual([undefined, undefined]);
     },
   );
@@ -165,65 +168,69 @@ describe('inbox on firestore', () => {
   ] as const)(
     'the effect happens once despite the commit fault %s, %i times',
     async (kind, times) => {
-      const { inbox, handler, balance, failCommits } = setUp();
+      const { layer, handler, balance, failCommits } = setUp();
       failCommits(kind, times);
-      expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
-      expect(await inbox()(handler)(message, context())).toEqual(ack('duplicate'));
+      expect(await layer()(handler)(message, context())).toEqual(ack('processed'));
+      expect(await layer()(handler)(message, context())).toEqual(ack('duplicate'));
       expect(await balance()).toBe(10);
       expect(handler.runs).toBe(kind === 'abort-transaction' ? 4 : 1);
     },
   );
 
   test('a handler whose read was aborted by another transaction runs again, and has not failed', async () => {
-    const { inbox, handler, warnings, balance } = setUp();
-    const contended: Handler<InboxContext<Transaction>> = async (message, context) => {
+    const { layer, handler, warnings, balance } = setUp();
+    const contended: TransactionalHandler<Transaction> = async (message, context) => {
       const aborted = Object.assign(new Error('too much contention'), { code: 10 });
       // Replaces the read of the client's transaction, underneath the toolkit's proxy.
       if (handler.runs === 0) context.transaction.get = () => Promise.reject(aborted);
       await handler(message, context);
     };
-    expect(await inbox()(contended)(message, context())).toEqual(ack('processed'));
+    expect(await layer()(contended)(message, context())).toEqual(ack('processed'));
     expect([await balance(), warnings, handler.runs]).toEqual([10, [], 2]);
   });
 
   test('nacks when every attempt at the transaction is aborted', async () => {
-    const { inbox, handler, balance, failCommits } = setUp();
+    const { layer, handler, balance, failCommits } = setUp();
     failCommits('abort-transaction', 8);
-    expect(await inbox()(handler)(message, context())).toEqual(nack('inProgress', 1_000));
+    expect(await layer()(handler)(message, context())).toEqual(nack('inProgress', 1_000));
     expect(handler.runs).toBe(8);
     expect(await balance()).toBeUndefined();
   });
 
   test('a commit whose response is lost is recognized as applied, and acked', async () => {
-    const { store, inbox, handler, balance } = setUp();
+    const { store, layer, handler, balance } = setUp();
     const kept = store();
-    const lossy: InboxStore<Transaction> = {
-      get: kept.get,
-      async transact(...args) {
-        await kept.transact(...args);
-        throw new ToolkitError('STORE_UNAVAILABLE', 'the answer was lost');
+    const lossy: KeyStores<Transaction> = {
+      ...kept,
+      batchTransactions: {
+        async transact(...args: Parameters<typeof kept.batchTransactions.transact>) {
+          await kept.batchTransactions.transact(...args);
+          throw new ToolkitError('STORE_UNAVAILABLE', 'the answer was lost');
+        },
       },
     };
-    expect(await inbox(lossy)(handler)(message, context())).toEqual(ack('processed'));
+    expect(await layer(lossy)(handler)(message, context())).toEqual(ack('processed'));
     expect([handler.runs, await balance()]).toEqual([1, 10]);
   });
 
   test('nacks if the commit was not applied', async () => {
-    const { store, inbox, handler, balance } = setUp();
-    const down: InboxStore<Transaction> = {
-      get: store().get,
-      transact: () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down')),
+    const { store, layer, handler, balance } = setUp();
+    const down: KeyStores<Transaction> = {
+      ...store(),
+      batchTransactions: {
+        transact: () => Promise.reject(new ToolkitError('STORE_UNAVAILABLE', 'down')),
+      },
     };
-    expect(await inbox(down)(handler)(message, context())).toEqual(nack('storeUnavailable'));
+    expect(await layer(down)(handler)(message, context())).toEqual(nack('storeUnavailable'));
     expect(await balance()).toBeUndefined();
   });
 
   test('creating a document that exists counts as a handler failure', async () => {
-    const { inbox, account, balance, marker } = setUp();
+    const { layer, account, balance, marker } = setUp();
     await account.set({ balance: 5 });
-    const creating: Handler<InboxContext<Transaction>> = async (_, { transaction }) =>
+    const creating: TransactionalHandler<Transaction> = async (_, { transaction }) =>
       void transaction.create(account, { balance: 10 });
-    expect(await inbox()(creating)(message, context())).toEqual(nack('failed'));
+    expect(await layer()(creating)(message, context())).toEqual(nack('failed'));
     expect([await balance(), await marker()]).toEqual([
       5,
       expect.objectContaining({ state: 'failed', attempts: 1 }),
@@ -231,12 +238,12 @@ describe('inbox on firestore', () => {
   });
 
   test('a read after a write is refused in clear words, and nothing is committed', async () => {
-    const { inbox, account, warnings, balance, marker } = setUp();
-    const late: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+    const { layer, account, warnings, balance, marker } = setUp();
+    const late: TransactionalHandler<Transaction> = async (_, { transaction }) => {
       transaction.set(account, { balance: 99 });
       await transaction.get(account);
     };
-    expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
+    expect(await layer()(late)(message, context())).toEqual(nack('failed'));
     const reason =
       'accounts/a is read after accounts/a was written: in a transaction all reads come before all writes';
     expect(warnings).toEqual([expect.stringContaining(reason)]);
@@ -244,10 +251,10 @@ describe('inbox on firestore', () => {
   });
 
   test('different data under a finished key is a dead letter', async () => {
-    const { inbox, handler, balance } = setUp();
-    await inbox()(handler)(message, context());
+    const { layer, handler, balance } = setUp();
+    await layer()(handler)(message, context());
     const other = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'refund' });
-    expect(await inbox()(handler)(other, context())).toMatchObject({
+    expect(await layer()(handler)(other, context())).toMatchObject({
       kind: 'deadLetter',
       reason: 'conflict',
     });
@@ -255,19 +262,19 @@ describe('inbox on firestore', () => {
   });
 });
 
-describe('inbox on firestore: time', () => {
+describe('a transactional handler on Firestore: time', () => {
   test('a finished key expires by the store’s clock, even if its record still exists', async () => {
     const db = timed.open().client();
-    const store = firestoreInbox(db, manual.clock, 'ptk-dedup');
-    const inbox = createInbox({
+    const store = firestoreKeyStores(db, manual.clock);
+    const layer = transactionalDedup({
       consumer: 'c',
-      store,
+      ...store,
       system: manual,
       log: silentLog,
       options: { ttlSeconds: 60 },
     });
     const effects = db.collection('effects');
-    const deliver = inbox(async (_, { transaction }) => void transaction.create(effects.doc(), {}));
+    const deliver = layer(async (_, { transaction }) => void transaction.create(effects.doc(), {}));
     expect(await deliver(message, context())).toEqual(ack('processed'));
     await manual.time.advance(59_999);
     expect(await deliver(message, context())).toEqual(ack('duplicate'));

@@ -1,16 +1,19 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import grpc from '@grpc/grpc-js';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { createInbox, type InboxParts } from '../../../src/low-level/inbox.ts';
 import { firestoreSettings } from '../../../src/shared/backends/firestore/settings.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
-import { ack, type Handler, nack } from '../../../src/shared/core/delivery.ts';
+import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
-import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { losing } from '../../support/fakes/contended-client.ts';
+import {
+  firestoreKeyStores,
+  type TransactionalHandler,
+  type TransactionalParts,
+  transactionalDedup,
+} from '../../support/setups/transactional-dedup.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
@@ -25,10 +28,10 @@ function setUp() {
     db,
     warnings,
     account: db.doc('accounts/a'),
-    inbox: (client: Firestore = db, options: InboxParts<Transaction>['options'] = {}) =>
-      createInbox<Transaction>({
+    layer: (client: Firestore = db, options: TransactionalParts<Transaction>['options'] = {}) =>
+      transactionalDedup<Transaction>({
         consumer: 'c',
-        store: firestoreInbox(client, system.clock, 'ptk-dedup'),
+        ...firestoreKeyStores(client, system.clock),
         system,
         log,
         options,
@@ -41,11 +44,11 @@ function setUp() {
   };
 }
 
-describe.concurrent('the transaction of an inbox handler', () => {
+describe.concurrent('the transaction of a handler', () => {
   test('reads, then writes, in any number', async () => {
-    const { db, account, inbox, documents } = setUp();
+    const { db, account, layer, documents } = setUp();
     await account.set({ balance: 5 });
-    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+    const handler: TransactionalHandler<Transaction> = async (_, { transaction }) => {
       const [first] = await transaction.getAll(account, db.doc('accounts/b'));
       const found = await transaction.get(db.collection('accounts'));
       transaction
@@ -53,7 +56,7 @@ describe.concurrent('the transaction of an inbox handler', () => {
         .create(db.doc('accounts/c'), { balance: 1 });
       transaction.set(db.doc('accounts/d'), {}).delete(db.doc('accounts/d'));
     };
-    expect(await inbox()(handler)(message, context())).toEqual(ack('processed'));
+    expect(await layer()(handler)(message, context())).toEqual(ack('processed'));
     expect(await documents()).toEqual([
       ['a', { balance: 6 }],
       ['c', { balance: 1 }],
@@ -79,12 +82,12 @@ describe.concurrent('the transaction of an inbox handler', () => {
   ])(
     'a read of %s after a write is an error that names both, and nothing of the handler is committed',
     async (_, read, reason) => {
-      const { db, account, warnings, inbox, documents } = setUp();
-      const late: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      const { db, account, warnings, layer, documents } = setUp();
+      const late: TransactionalHandler<Transaction> = async (_, { transaction }) => {
         transaction.set(account, { balance: 99 }).set(db.doc('accounts/c'), {});
         await read(transaction, db);
       };
-      expect(await inbox()(late)(message, context())).toEqual(nack('failed'));
+      expect(await layer()(late)(message, context())).toEqual(nack('failed'));
       expect(warnings).toEqual([expect.stringContaining(reason)]);
       expect(await documents()).toEqual([]);
     },
@@ -104,38 +107,38 @@ describe.concurrent('the transaction of an inbox handler', () => {
         ),
     ],
   ])('an aborted read is retried at once, even if the handler %s', async (_, read) => {
-    const { db, account, warnings, inbox, documents } = setUp();
+    const { db, account, warnings, layer, documents } = setUp();
     let runs = 0;
-    const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+    const handler: TransactionalHandler<Transaction> = async (_, { transaction }) => {
       runs += 1;
       const found = await read(transaction.get(account));
       transaction.set(account, { balance: runs });
       return found;
     };
-    expect(await inbox(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
+    expect(await layer(losing(db, 2))(handler)(message, context())).toEqual(ack('processed'));
     expect([runs, await documents(), warnings]).toEqual([3, [['a', { balance: 3 }]], []]);
   });
 
   test.each([8, 13, 14])(
     'a read that is interrupted with status %i is retried at once, and uses no attempt',
     async (code) => {
-      const { db, account, warnings, inbox, documents } = setUp();
-      const handler: Handler<InboxContext<Transaction>> = async (_, { transaction }) => {
+      const { db, account, warnings, layer, documents } = setUp();
+      const handler: TransactionalHandler<Transaction> = async (_, { transaction }) => {
         const before = await transaction.get(account);
         transaction.set(account, { balance: (before.get('balance') ?? 0) + 1 });
       };
       expect(
-        await inbox(losing(db, 2, code), { maxAttempts: 1 })(handler)(message, context()),
+        await layer(losing(db, 2, code), { maxAttempts: 1 })(handler)(message, context()),
       ).toEqual(ack('processed'));
       expect([await documents(), warnings]).toEqual([[['a', { balance: 1 }]], []]);
     },
   );
 
   test('an error with a non-retryable code counts as a handler failure', async () => {
-    const { db, inbox, documents } = setUp();
-    const failing: Handler<InboxContext<Transaction>> = async () =>
+    const { db, layer, documents } = setUp();
+    const failing: TransactionalHandler<Transaction> = async () =>
       Promise.reject(Object.assign(new Error('no'), { code: 9 }));
-    expect(await inbox(losing(db, 0))(failing)(message, context())).toEqual(nack('failed'));
+    expect(await layer(losing(db, 0))(failing)(message, context())).toEqual(nack('failed'));
     expect(await documents()).toEqual([]);
   });
 });
@@ -165,8 +168,8 @@ test('a client with firestoreSettings does not itself retry a read aborted witho
     await db.terminate();
     server.forceShutdown();
   });
-  const inbox = firestoreInbox(db, system.clock, 'ptk-dedup');
-  expect(await inbox.transact('k', async () => undefined, 60_000)).toBe('contended');
+  const { batchTransactions } = firestoreKeyStores(db, system.clock);
+  expect(await batchTransactions.transact(['k'], async () => undefined, 60_000)).toBe('contended');
   // Without `firestoreSettings`, the client makes three calls, at least 2 s and 4 s apart.
   expect(calls).toBe(1);
 });

@@ -1,10 +1,12 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { createInbox } from '../../../src/low-level/inbox.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
 import { ack } from '../../../src/shared/core/delivery.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
+import {
+  firestoreKeyStores,
+  transactionalDedup,
+} from '../../support/setups/transactional-dedup.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -12,20 +14,23 @@ const databases = await firestoreDatabases();
 const manual = manualSystem();
 const timed = await firestoreDatabases(manual.time);
 
-const inboxOf = (db: Firestore, handle: (transaction: Transaction) => unknown) => {
-  const store = firestoreInbox(db, system.clock, 'ptk-dedup');
-  const deliver = createInbox<Transaction>({ consumer: 'c', store, system, log: silentLog })(
-    async (_, { transaction }) => {
-      await handle(transaction);
-    },
-  );
+const layerOf = (db: Firestore, handle: (transaction: Transaction) => unknown) => {
+  const stores = firestoreKeyStores(db, system.clock);
+  const deliver = transactionalDedup<Transaction>({
+    consumer: 'c',
+    ...stores,
+    system,
+    log: silentLog,
+  })(async (_, { transaction }) => {
+    await handle(transaction);
+  });
   return () =>
     deliver(testMessage({ attributes: { 'ptk-key': 'k' } }), {
       signal: new AbortController().signal,
     });
 };
 
-describe('an inbox handler that writes what Firestore can never hold', () => {
+describe('a transactional handler that writes what Firestore can never hold', () => {
   test.each<[string, (db: Firestore, transaction: Transaction) => unknown]>([
     [
       'a document over 1 MiB',
@@ -36,7 +41,7 @@ describe('an inbox handler that writes what Firestore can never hold', () => {
     '%s: the message is a dead letter at once, and nothing of the handler is stored',
     async (_, write) => {
       const db = databases.open().client();
-      const deliver = inboxOf(db, (transaction) => {
+      const deliver = layerOf(db, (transaction) => {
         transaction.set(db.doc('accounts/a'), { balance: 1 });
         write(db, transaction);
       });
@@ -49,7 +54,7 @@ describe('an inbox handler that writes what Firestore can never hold', () => {
 test('a handler that outlasts its transaction is nacked, and succeeds on redelivery', async () => {
   const db = timed.open().client();
   let tookMs = 60_000;
-  const deliver = inboxOf(db, async (transaction) => {
+  const deliver = layerOf(db, async (transaction) => {
     transaction.set(db.doc('accounts/a'), { balance: 1 });
     await manual.time.advance(tookMs);
   });

@@ -1,15 +1,18 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { createInbox, type InboxParts } from '../../../src/low-level/inbox.ts';
-import { firestoreInbox } from '../../../src/shared/backends/firestore/transactions.ts';
-import { ack, type Handler, type Verdict } from '../../../src/shared/core/delivery.ts';
+import { ack, type Verdict } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
-import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';
 import { isOfficial, notRun } from '../../support/runner/official.ts';
+import {
+  firestoreKeyStores,
+  type TransactionalHandler,
+  type TransactionalParts,
+  transactionalDedup,
+} from '../../support/setups/transactional-dedup.ts';
 import { shortestTimeoutMs } from '../../support/time/clocks.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
@@ -26,10 +29,10 @@ const counts = (verdicts: readonly Verdict[]) => {
   return { processed: count('processed'), duplicate: count('duplicate'), all: verdicts.length };
 };
 
-function inboxOn(db: Firestore, parts: Partial<InboxParts<Transaction>> = {}) {
-  return createInbox<Transaction>({
+function layerOn(db: Firestore, parts: Partial<TransactionalParts<Transaction>> = {}) {
+  return transactionalDedup<Transaction>({
     consumer: 'c',
-    store: firestoreInbox(db, system.clock, 'ptk-dedup'),
+    ...firestoreKeyStores(db, system.clock),
     system,
     log: silentLog,
     ...parts,
@@ -38,7 +41,7 @@ function inboxOn(db: Firestore, parts: Partial<InboxParts<Transaction>> = {}) {
 
 /** A handler that reads a balance and adds 10 to it, both inside the transaction. */
 const paying =
-  (db: Firestore): Handler<InboxContext<Transaction>> =>
+  (db: Firestore): TransactionalHandler<Transaction> =>
   async (_, { transaction }) => {
     const account = db.doc('accounts/a');
     const balance = (await transaction.get(account)).get('balance');
@@ -68,7 +71,7 @@ async function withAccount(
   return { db, balance: async () => (await db.doc('accounts/a').get()).get('balance') };
 }
 
-describe('copies of one message at the inbox', () => {
+describe('copies of one message at a transactional handler', () => {
   test('50 concurrent copies on separate clients have one effect, with only short back-offs', async () => {
     if (isOfficial) notRun('faults');
     const { client } = databases.open();
@@ -92,14 +95,14 @@ describe('copies of one message at the inbox', () => {
     const processes = Array.from({ length: 50 }, client);
     await Promise.all(processes.map((db) => db.doc('accounts/a').get()));
     const attempts: number[] = [];
-    const inboxes = processes.map((db) =>
-      inboxOn(
+    const layers = processes.map((db) =>
+      layerOn(
         delegating(db, (times) => attempts.push(times)),
         { system: watched },
       )(paying(db)),
     );
     const verdicts = await Promise.all(
-      inboxes.map((deliver) => deliver(message, context()).finally(won.open)),
+      layers.map((deliver) => deliver(message, context()).finally(won.open)),
     );
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 49, all: 50 });
     expect(await balance()).toBe(15);
@@ -115,14 +118,14 @@ describe('copies of one message at the inbox', () => {
     const { client } = timed.open();
     const { db, balance } = await withAccount(client);
     const parts = (own: Firestore) => ({
-      store: firestoreInbox(own, manual.clock, 'ptk-dedup'),
+      ...firestoreKeyStores(own, manual.clock),
       options: { ttlSeconds: 60 },
     });
-    expect(await inboxOn(db, parts(db))(paying(db))(message, context())).toEqual(ack('processed'));
+    expect(await layerOn(db, parts(db))(paying(db))(message, context())).toEqual(ack('processed'));
     await manual.time.advance(60_000);
     const verdicts = await Promise.all(
       Array.from({ length: 20 }, client).map((own) =>
-        inboxOn(own, parts(own))(paying(own))(message, context()),
+        layerOn(own, parts(own))(paying(own))(message, context()),
       ),
     );
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 19, all: 20 });
@@ -137,12 +140,12 @@ describe('copies of one message at the inbox', () => {
     const { client } = databases.open();
     const { db, balance } = await withAccount(client);
     const replayed: unknown[] = [];
-    const inbox = inboxOn(db, {
+    const layer = layerOn(db, {
       replay: async (_, { isKept, value }) => void replayed.push([isKept, value]),
     })(paying(db));
-    const verdicts = await Promise.all([inbox(message, context()), inbox(message, context())]);
+    const verdicts = await Promise.all([layer(message, context()), layer(message, context())]);
     expect(verdicts).toEqual([ack('processed'), ack('duplicate')]);
-    expect(await inbox(message, context())).toEqual(ack('duplicate'));
+    expect(await layer(message, context())).toEqual(ack('duplicate'));
     expect(replayed).toEqual(Array(2).fill([true, { balance: 15 }]));
     expect(await balance()).toBe(15);
   });
@@ -150,10 +153,10 @@ describe('copies of one message at the inbox', () => {
   test('a result that is not JSON is not stored, and duplicates are still acked', async () => {
     const db = databases.open().client();
     const replayed: unknown[] = [];
-    const inbox = inboxOn(db, {
+    const layer = layerOn(db, {
       replay: async (_, first) => void replayed.push([first.isKept, first.value]),
     })(async () => 7n);
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+    expect([await layer(message, context()), await layer(message, context())]).toEqual([
       ack('processed'),
       ack('duplicate'),
     ]);
@@ -161,11 +164,11 @@ describe('copies of one message at the inbox', () => {
   });
 });
 
-describe('the inbox with other clients', () => {
+describe('a transactional handler with other clients', () => {
   test('works with a client from a second copy of the package', async () => {
     const { db, balance } = await withAccount(() => second.db);
-    const inbox = inboxOn(db)(paying(db));
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+    const layer = layerOn(db)(paying(db));
+    expect([await layer(message, context()), await layer(message, context())]).toEqual([
       ack('processed'),
       ack('duplicate'),
     ]);
@@ -177,8 +180,8 @@ describe('the inbox with other clients', () => {
 
   test('works with a wrapper that delegates to a client', async () => {
     const { db, balance } = await withAccount(databases.open().client);
-    const inbox = inboxOn(delegating(db))(paying(db));
-    expect([await inbox(message, context()), await inbox(message, context())]).toEqual([
+    const layer = layerOn(delegating(db))(paying(db));
+    expect([await layer(message, context()), await layer(message, context())]).toEqual([
       ack('processed'),
       ack('duplicate'),
     ]);

@@ -1,34 +1,39 @@
 import { describe, expect, test } from 'vitest';
-import { createInbox } from '../../../src/low-level/inbox.ts';
 import { ack, nack } from '../../../src/shared/core/delivery.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Clock } from '../../../src/shared/core/ports.ts';
-import type { InboxStore } from '../../../src/shared/dedup/inbox.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { context, counting } from '../../support/setups/memory-dedup-workers.ts';
+import { type KeyStores, transactionalDedup } from '../../support/setups/transactional-dedup.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
+import { memoryKeyStores } from '../support/memory-key-stores.ts';
 
 const silent = () => new Promise<never>(() => {});
 
-/** An inbox whose store implements only the given methods. All other calls hang. */
-function setUp(store: Partial<InboxStore<undefined>>, handler = counting()) {
+type Transact = KeyStores<undefined>['batchTransactions']['transact'];
+
+/** Delivers a message whose claim succeeds. @param get replaces the reads of its record */
+function setUp(transact: Transact, handler = counting(), get?: typeof silent) {
   const system = manualSystem();
-  const options = { storeTimeoutMs: 1_000 };
-  const inbox = createInbox<undefined>({
+  const records = memoryRecordStore<DedupRecord>(system.clock);
+  const layer = transactionalDedup<undefined>({
     consumer: 'c',
-    store: { get: silent, transact: silent, ...store },
+    records: { ...records, get: get ?? records.get },
+    batchTransactions: { transact },
     system,
     log: silentLog,
-    options,
+    options: { storeTimeoutMs: 1_000 },
   });
   const verdicts: unknown[] = [];
-  void inbox(handler)(testMessage(), context()).then((verdict) => verdicts.push(verdict));
+  void layer(handler)(testMessage(), context()).then((verdict) => verdicts.push(verdict));
   return { system, handler, verdicts };
 }
 
-describe('an inbox whose store does not respond', () => {
+describe('a transactional handler whose store does not respond', () => {
   test('nacks after both the transaction and the read-back time out', async () => {
-    const { system, verdicts } = setUp({});
+    const { system, verdicts } = setUp(silent, counting(), silent);
     await system.time.advance(1_999);
     expect(verdicts).toEqual([]);
     await system.time.advance(1);
@@ -37,12 +42,9 @@ describe('an inbox whose store does not respond', () => {
 
   test('does not run the handler if the transaction starts after the timeout', async () => {
     const late = gate();
-    const { system, handler, verdicts } = setUp({
-      get: async () => undefined,
-      transact: async (_key, work) => {
-        await late.opened;
-        return (await work(undefined, undefined)) ? 'committed' : 'nothing';
-      },
+    const { system, handler, verdicts } = setUp(async (_ids, work) => {
+      await late.opened;
+      return (await work([], undefined)) ? 'committed' : 'nothing';
     });
     await system.time.advance(1_000);
     late.open();
@@ -53,14 +55,11 @@ describe('an inbox whose store does not respond', () => {
   test('nacks when the commit times out, not counting the handler’s run time', async () => {
     const hold = gate();
     const handler = Object.assign(() => hold.opened, { runs: 0 });
-    const transact: InboxStore<undefined>['transact'] = async (_key, work) => {
-      await work(undefined, undefined);
+    const transact: Transact = async (_ids, work) => {
+      await work([], undefined);
       return silent();
     };
-    const { system, verdicts } = setUp(
-      { get: async () => undefined, transact },
-      handler as unknown as ReturnType<typeof counting>,
-    );
+    const { system, verdicts } = setUp(transact, handler as unknown as ReturnType<typeof counting>);
     await system.time.advance(60_000);
     hold.open();
     await system.time.advance(999);
@@ -70,17 +69,20 @@ describe('an inbox whose store does not respond', () => {
   });
 });
 
-test('an inbox whose store fails fast shares its retries and nacks only after the timeout', async () => {
+test('a transactional handler whose store fails fast shares its retries and nacks only after the timeout', async () => {
   const system = manualSystem();
   let calls = 0;
   const refuse = async () => {
     calls += 1;
     throw new ToolkitError('STORE_UNAVAILABLE', 'quota');
   };
-  const store: InboxStore<undefined> = { get: refuse, transact: refuse };
-  const deliver = createInbox<undefined>({ consumer: 'c', store, system, log: silentLog })(
-    counting(),
-  );
+  const stores = { records: { get: refuse, put: refuse }, batchTransactions: { transact: refuse } };
+  const deliver = transactionalDedup<undefined>({
+    consumer: 'c',
+    ...stores,
+    system,
+    log: silentLog,
+  })(counting());
   const verdicts: unknown[] = [];
   for (let message = 0; message < 100; message++)
     void deliver(testMessage({ messageId: `m${message}` }), context()).then((verdict) =>
@@ -94,7 +96,7 @@ test('an inbox whose store fails fast shares its retries and nacks only after th
   expect(verdicts).toEqual(Array(100).fill(nack('storeUnavailable')));
 });
 
-test('an inbox whose store answers leaves no timer behind', async () => {
+test('a transactional handler whose store answers leaves no timer behind', async () => {
   const manual = manualSystem();
   const timers = new Set<number>();
   let count = 0;
@@ -106,13 +108,9 @@ test('an inbox whose store answers leaves no timer behind', async () => {
       return () => timers.delete(timer);
     },
   };
-  const store: InboxStore<undefined> = {
-    get: silent,
-    transact: async (_key, work) => ((await work(undefined, undefined)) ? 'committed' : 'nothing'),
-  };
-  const deliver = createInbox<undefined>({
+  const deliver = transactionalDedup<undefined>({
     consumer: 'c',
-    store,
+    ...memoryKeyStores(memoryRecordStore<DedupRecord>(manual.clock)),
     system: { ...manual, clock },
     log: silentLog,
   })(counting());

@@ -1,45 +1,45 @@
 /**
- * Setup for streams with the transactional inbox. The consumer and Google's Firestore client are
+ * Setup for streams with transactional handlers. The consumer and Google's Firestore client are
  * real, and run in this process. Firestore is emulated.
  */
 
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import type { FaultKind } from '../../../src/emulator/core/faults.ts';
 import type { Time } from '../../../src/emulator/core/time.ts';
-import type { InboxFifoParts } from '../../../src/low-level/inbox-fifo.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
-import {
-  firestoreFifoTransactions,
-  firestoreInbox,
-} from '../../../src/shared/backends/firestore/transactions.ts';
-import type { Handler } from '../../../src/shared/core/delivery.ts';
+import { firestoreFifoTransactions } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
-import type { InboxContext } from '../../../src/shared/dedup/inbox.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../../support/databases/firestore-databases.ts';
-import { connectInboxFifo } from '../../support/setups/connect-fifo.ts';
+import {
+  type TransactionalFifoParts,
+  transactionalFifo,
+} from '../../support/setups/connect-fifo.ts';
 import { sequencing } from '../../support/setups/emulator-sequencing.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
+import {
+  firestoreKeyStores,
+  type TransactionalHandler,
+} from '../../support/setups/transactional-dedup.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
 
-export type InboxHandler = Handler<InboxContext<Transaction>>;
+export type StreamHandler = TransactionalHandler<Transaction>;
 
 /** An empty database, and a factory for processes of one consumer that share it. */
-export function inboxFifo(databases: Databases<Time>, system: System = patientSystem) {
+export function transactionalStreams(databases: Databases<Time>, system: System = patientSystem) {
   const parts = sequencing(databases, system);
   const { db, client, failCommits } = parts;
   const deadLetters = keptDeadLetters();
   const process = (
-    handle: InboxHandler,
-    { options, ...more }: Partial<InboxFifoParts<Transaction>> = {},
+    handle: StreamHandler,
+    { options, ...more }: Partial<TransactionalFifoParts<Transaction>> = {},
     over: Firestore = client(),
   ) =>
-    connectInboxFifo<Transaction>({
+    transactionalFifo<Transaction>({
       consumer: 'c',
       store: firestoreFifoStore(over, system.clock),
       transactions: firestoreFifoTransactions(over, system.clock),
-      inbox: firestoreInbox(over, system.clock, 'ptk-dedup'),
-      outbox: parts.outbox(),
+      ...firestoreKeyStores(over, system.clock),
       system,
       log: silentLog,
       deadLetters,
@@ -64,7 +64,7 @@ export function inboxFifo(databases: Databases<Time>, system: System = patientSy
  * reads and writes.
  */
 export const summing =
-  (db: Firestore): InboxHandler =>
+  (db: Firestore): StreamHandler =>
   async ({ attributes }, { transaction }) => {
     const sum = db.doc('sums/s');
     const had: string = (await transaction.get(sum)).get('had') ?? '';
@@ -73,7 +73,7 @@ export const summing =
 
 /** A handler that creates one document per sequence number in its transaction. */
 export const writing =
-  (db: Firestore): InboxHandler =>
+  (db: Firestore): StreamHandler =>
   async ({ attributes }, { transaction }) => {
     transaction.create(db.doc(`effects/${attributes['ptk-seq']}`), {
       seq: Number(attributes['ptk-seq']),
@@ -82,7 +82,7 @@ export const writing =
 
 /** Delivers these sequence numbers concurrently, in the given order. Resolves to their verdicts. */
 export const deliverAll = (
-  handle: ReturnType<ReturnType<typeof inboxFifo>['process']>,
+  handle: ReturnType<ReturnType<typeof transactionalStreams>['process']>,
   numbers: readonly number[],
 ) =>
   Promise.all(

@@ -1,0 +1,68 @@
+import { expect, test } from 'vitest';
+import type { TransactionHandler } from '../../../src/connect/api.ts';
+import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
+import { dataFingerprintOf, hash } from '../../../src/shared/core/message.ts';
+import { system } from '../../../src/shared/core/time.ts';
+import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
+import { connections, createSubscription } from '../../support/setups/connected.ts';
+import { numbered } from '../../support/setups/memory-fifo-processes.ts';
+
+const { connectedAnew, emulator } = connections();
+
+async function setUp(handle: TransactionHandler) {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk, 'receipts');
+  await ptk.subscribe('orders', handle, {
+    transaction: true,
+    fifo: { startAt: 1, commitEvery: 10 },
+  });
+  return {
+    ptk,
+    async deliver(...messages: ReturnType<typeof numbered>[]) {
+      for (const { data, attributes } of messages)
+        await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(data), attributes });
+      await ptk.settled();
+    },
+    /** Every message in the topic, including any duplicate. */
+    sent: () =>
+      emulator()
+        .pubsub.messages(`projects/${ptk.projectId}/subscriptions/receipts`)
+        .map(({ message }) => `${Buffer.from(message.data)}`),
+  };
+}
+
+test('the sends of a stream’s transactional handler are published once, in order', async () => {
+  const { deliver, sent } = await setUp(({ attributes }, { send }) =>
+    send({ topic: 'receipts', stream: 'out', text: `after ${attributes['ptk-seq']}` }),
+  );
+  await deliver(...[2, 3, 1].map((sequence) => numbered(sequence)));
+  expect(sent()).toEqual(['after 1', 'after 2', 'after 3']);
+});
+
+test('a redriven conflicting message gets a new idempotency key, and its sends are published', async () => {
+  const keys: (string | undefined)[] = [];
+  const { ptk, deliver, sent } = await setUp(async ({ data }, { send, idempotencyKey }) => {
+    keys.push(idempotencyKey);
+    await send({ topic: 'receipts', stream: 'sent', data });
+  });
+  const of = (sequence: number, data: string) => ({
+    ...numbered(sequence, { 'ptk-key': 'k' }),
+    data: Buffer.from(data),
+  });
+  await deliver(of(1, 'payment'));
+  const records = firestoreRecordStore<DedupRecord>(ptk.firestore, system.clock, 'ptk-dedup');
+  const id = `orders~${hash('k')}`;
+  const stored = await records.get(id);
+  const refund = of(2, 'refund');
+  const decision = decideRedrive(stored, {
+    fingerprint: dataFingerprintOf(refund),
+    runId: 'operator',
+    as: 'accept-new',
+  });
+  if (decision.kind !== 'write') throw new Error('nothing is decided');
+  await records.put(id, decision.write, stored?.version ?? 'absent', 60_000);
+  await deliver(refund);
+  expect(sent()).toEqual(['payment', 'refund']);
+  expect(keys).toEqual(['k', expect.stringMatching(/^k~[\da-f]{16}$/)]);
+});
