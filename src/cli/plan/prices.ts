@@ -1,5 +1,4 @@
 import { UsageError } from '../command-line/failure.ts';
-import { decimalOf } from './quantities.ts';
 
 const amounts = {
   pubsubPerTib: 40,
@@ -32,9 +31,6 @@ export const listPrices = {
 };
 export type Prices = Readonly<typeof listPrices>;
 
-const names = Object.keys(listPrices);
-const bare = (name: string) => name.toLowerCase().replace(/[\s_-]/g, '');
-
 /**
  * The list prices, overridden by the prices of a file.
  * @throws UsageError that names the invalid entry
@@ -42,18 +38,9 @@ const bare = (name: string) => name.toLowerCase().replace(/[\s_-]/g, '');
 export function pricesOf(saved: unknown): Prices {
   if (typeof saved !== 'object' || saved === null || Array.isArray(saved))
     throw new UsageError('it must be a JSON object, as --show-prices prints it');
-  const own: Record<string, string | number> = {};
-  for (const [given, value] of Object.entries(saved)) {
-    const name = names.find((known) => bare(known) === bare(given));
-    if (name === undefined)
-      throw new UsageError(
-        `"${given}" is not a known price; the valid names are ${names.join(', ')}`,
-      );
-    if (name in own) throw new UsageError(`${name} is given twice`);
-    own[name] = name in amounts ? amountOf(name, value) : labelOf(name, value);
-  }
-  const prices = { ...listPrices, ...own };
-  const missing = Object.keys(amounts).filter((name) => !(name in own));
+  for (const [name, value] of Object.entries(saved)) checkEntry(name, value);
+  const prices = { ...listPrices, ...saved };
+  const missing = Object.keys(amounts).filter((name) => !(name in saved));
   if (prices.currency.toUpperCase() !== listPrices.currency && missing.length > 0)
     throw new UsageError(
       `currency is "${prices.currency}" and the list is in ${listPrices.currency}, so it needs every price; it lacks ${missing.join(', ')}`,
@@ -61,17 +48,20 @@ export function pricesOf(saved: unknown): Prices {
   return prices;
 }
 
-function amountOf(name: string, value: unknown): number {
-  // Reject text such as `1,200`, which could mean 1200 or 1.2.
-  const isText = typeof value === 'string' && !/^\D*[1-9]\d{0,2},\d{3}\D*$/.test(value);
-  const amount = isText ? decimalOf(value.replace(/^\s*\$|\$\s*$/, '').trim()) : value;
-  if (typeof amount === 'number' && amount >= 0 && Number.isFinite(amount)) return amount;
-  throw new UsageError(
-    `${name} is ${JSON.stringify(value)}; it must be a non-negative number, such as 0.09`,
-  );
-}
-
-function labelOf(name: string, value: unknown): string {
-  if (typeof value === 'string' && value.trim() !== '') return value.trim();
-  throw new UsageError(`${name} is ${JSON.stringify(value)}; it must be a string`);
+function checkEntry(name: string, value: unknown): void {
+  if (!Object.hasOwn(listPrices, name))
+    throw new UsageError(
+      `"${name}" is not a known price; the valid names are ${Object.keys(listPrices).join(', ')}`,
+    );
+  const [isValid, wanted] =
+    name in amounts
+      ? [
+          Number.isFinite(value) && Number(value) >= 0,
+          'a number from 0, without quotes, such as 0.09',
+        ]
+      : [
+          typeof value === 'string' && /^\S(.*\S)?$/.test(value),
+          'a string without white space around it',
+        ];
+  if (!isValid) throw new UsageError(`${name} is ${JSON.stringify(value)}; it must be ${wanted}`);
 }

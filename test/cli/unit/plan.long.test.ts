@@ -43,32 +43,13 @@ describe('flags', () => {
       '--rate',
       'perSecond',
       1_500,
-      [
-        '1500',
-        ' 1,500 ',
-        '1 500',
-        '1_500/s',
-        '1.5k',
-        '1,5K',
-        '1.5e3',
-        '1500rps',
-        '1500 msg/sec',
-        '90k/min',
-        '5.400.000/h',
-        '5.4 million messages an hour',
-        '450k per 5 min',
-      ],
+      ['1500', ' 1500 ', '1500/s', '1.5k', '1.5K', '1.5e3', '90k/min', '5.4 million / hour'],
     ],
-    ['--rate', 'perSecond', 0.125, ['0.125', '0,125', '.125', '10800/Day']],
-    ['--size', 'bytes', 2_048, ['2048', '2,048 bytes', '2KiB', '2 Ki']],
+    ['--rate', 'perSecond', 0.125, ['0.125', '.125', '10800/Day']],
+    ['--size', 'bytes', 2_048, ['2048', '2048 bytes', '2KiB', '2 Ki']],
     ['--size', 'bytes', 500_000, ['500k', '500 KB', '0.5MB']],
-    [
-      '--delay',
-      'delayMs',
-      5_400_000,
-      ['90m', '90 Minutes', '1.5h', '1h30m', '1 hour 30 min', '5400s'],
-    ],
-    ['--duplicates', 'duplicates', 0.05, ['5%', '5 %', '0.05', '0,05']],
+    ['--delay', 'delayMs', 5_400_000, ['90m', '90 Minutes', '1.5h', '5400s']],
+    ['--duplicates', 'duplicates', 0.05, ['5%', '5 %', '0.05']],
   ] as const)('%s accepts common spellings of %s = %d', (flag, name, value, texts) => {
     for (const text of texts) expect(need(flag, text).load[name], text).toBeCloseTo(value, 6);
   });
@@ -78,8 +59,9 @@ describe('flags', () => {
       '--rate',
       ['', '0', '-5', 'many', '1.500', '2M', '5/fortnight', '5/s/s', '5/0s', '5/M', '0x10'],
     ],
+    ['--rate', ['1500rps', '600 per minute', '100/5min', '5/']],
     ['--size', ['11MB', '1GB', 'kB']],
-    ['--delay', ['60', '1M', '1h30', 'soon']],
+    ['--delay', ['60', '1M', '1h30', '1h30m', 'soon']],
     ['--duplicates', ['5', '1', '101%']],
     ['--streams', ['0', '2.5']],
     ['--workers', ['0', '2.5']],
@@ -88,6 +70,15 @@ describe('flags', () => {
     ['--order', ['strict']],
   ])('%s rejects ambiguous and out-of-range values', (flag, texts) => {
     for (const text of texts) expect(() => need(flag, text)).toThrow(`${flag} is "${text}"`);
+  });
+
+  test.each([
+    ['--rate', ['1,000', '1.000', '1 000', '1_000/s', "1'000", '1,5k', '5.400.000/h']],
+    ['--size', ['2,048 bytes']],
+    ['--delay', ['1,5h']],
+    ['--duplicates', ['0,05', '0,5%']],
+  ])('%s rejects separators, and shows the accepted form', (flag, texts) => {
+    for (const text of texts) expect(() => need(flag, text), text).toThrow('such as 1500 or 1.5');
   });
 
   test.each([
@@ -298,9 +289,9 @@ describe('a file of prices', () => {
     expect(await withPrices((await run('--show-prices')).text)).toEqual(plan('--rate 1'));
   });
 
-  test('overrides the listed prices, even with UTF-16, comments and decimal commas', async () => {
+  test('overrides the listed prices, even with UTF-16 and comments', async () => {
     const own = await withPrices(
-      Buffer.from('\ufeff{\r\n// ours\r\n"Writes_per_100k": "0,18",\r\n}', 'utf16le'),
+      Buffer.from('\ufeff{\r\n// ours\r\n"writesPer100k": 0.18,\r\n}', 'utf16le'),
     );
     expect(own.prices).toEqual({ ...listPrices, writesPer100k: 0.18 });
     expect(own.cost).toBeGreaterThan(plan('--rate 1').cost);
@@ -310,6 +301,14 @@ describe('a file of prices', () => {
     ['[]', 'a JSON object'],
     ['writes;0.18', 'prices.json'],
     ['{"writes":1}', '"writes" is not a known price'],
+    ['{"Writes_per_100k":1}', 'the valid names are date, region, currency, pubsubPerTib'],
+    [
+      '{"writesPer100k":"$0,09"}',
+      'is "$0,09"; it must be a number from 0, without quotes, such as 0.09',
+    ],
+    ['{"writesPer100k":0,09}', 'prices.json cannot be read as JSON'],
+    ['{"writesPer100k":null}', 'writesPer100k is null'],
+    ['{"currency":" USD"}', 'currency is " USD"; it must be a string without white space'],
     ['{"writesPer100k":-1}', 'writesPer100k is -1'],
     ['{"writesPer100k":""}', 'writesPer100k is ""'],
     ['{"pubsubPerTib":"6,000"}', 'pubsubPerTib is "6,000"'],
