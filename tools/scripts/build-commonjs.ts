@@ -2,7 +2,7 @@ import { isAbsolute, join } from 'node:path';
 import { rolldown } from 'rolldown';
 
 /** Dependencies that have no CommonJS build. They are bundled unmodified. */
-const esmOnly = ['canonicalize', 'strip-json-comments'];
+const esmOnly = /^(@exodus\/bytes|canonicalize|strip-json-comments)(\/|$)/;
 
 /**
  * Converts the built library to CommonJS, for loaders that can neither require nor import an ES
@@ -23,7 +23,7 @@ export async function buildCommonJs(
     // Keeps the name of the temporary folder out of the output.
     cwd: dist,
     platform: 'node',
-    external: (id) => !id.startsWith('.') && !isAbsolute(id) && !esmOnly.includes(id),
+    external: (id) => !id.startsWith('.') && !isAbsolute(id) && !esmOnly.test(id),
     resolve: { modules: [join(root, 'node_modules')] },
   });
   const { output } = await built.write({

@@ -86,7 +86,7 @@ const deployables = [
  * Small packages that are inlined into a deployable's main file. Copies of OpenTelemetry's API
  * share one global, so a user's SDK still receives the toolkit's metrics.
  */
-const inlined = ['@opentelemetry/api', 'canonicalize', 'croner', 'json-p3'];
+const inlined = ['@exodus/bytes', '@opentelemetry/api', 'canonicalize', 'croner', 'json-p3'];
 
 /** A zip file stores local times and file modes. Fixed values make the archive reproducible. */
 const zipTime = '2020-01-01T00:00:00';
@@ -139,7 +139,7 @@ async function buildDeployable({
   const built = await rolldown({
     input: join(root, entry),
     platform: 'node',
-    external: (id) => isPackage(id) && !inlined.includes(id),
+    external: (id) => isPackage(id) && !inlined.some((name) => `${id}/`.startsWith(`${name}/`)),
     resolve: {
       conditionNames: ['esnext', 'import', 'node', 'default'],
       mainFields: ['module', 'main'],
@@ -149,6 +149,7 @@ async function buildDeployable({
   });
   const { output } = await built.write({
     file: join(folder, bundle),
+    codeSplitting: false,
     format: 'esm',
     sourcemap: false,
     minify: false,

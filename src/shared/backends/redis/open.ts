@@ -1,10 +1,10 @@
-import { readFileSync } from 'node:fs';
 import { isIP } from 'node:net';
 import * as tls from 'node:tls';
 import { invalid, textOf } from '../../core/errors.ts';
 import type { Log } from '../../core/ports.ts';
 import { system } from '../../core/time.ts';
 import { loadClient } from '../packages.ts';
+import { readCaFile } from './ca-file.ts';
 import { redisClientOptions, silentMs } from './client.ts';
 import { watchCpuPauses } from './cpu-pauses.ts';
 
@@ -18,7 +18,7 @@ export async function openRedis({ url, caFile, isCluster }: RedisAddress, log: L
   const onError = (error: unknown) => log.warn({ reason: textOf(error) }, 'connection to Redis');
   const { protocol, hostname, username, password } = new URL(url);
   const checkServerIdentity = identityCheck(hostname);
-  const ca = caFile && { ca: readCaFile(caFile) };
+  const ca = caFile && { ca: await readCaFile(caFile) };
   const secured =
     protocol === 'rediss:' || ca
       ? { socket: { tls: true as const, checkServerIdentity, ...ca } }
@@ -84,35 +84,4 @@ function identityCheck(named: string) {
     const isNamed = () => tls.checkServerIdentity(named, certificate) === undefined;
     return isAddressOfSubject || isNamed() ? undefined : tls.checkServerIdentity(host, certificate);
   };
-}
-
-/**
- * The certificates of `REDIS_CA_FILE`, as TLS reads them.
- * @throws INVALID_SETTINGS if the file cannot be read or has no certificate: TLS would blame the
- * server's certificate
- */
-export function readCaFile(path: string): string {
-  const certificates = certificatesIn(bytesOf(path));
-  if (certificates !== '') return certificates;
-  throw invalid(
-    `REDIS_CA_FILE is "${path}", which holds no certificate; it must be a PEM file, with -----BEGIN CERTIFICATE-----`,
-  );
-}
-
-function bytesOf(path: string): Buffer {
-  try {
-    return readFileSync(path);
-  } catch (error) {
-    throw invalid(`REDIS_CA_FILE is "${path}", which cannot be read: ${textOf(error)}`);
-  }
-}
-
-/** PEM is ASCII, so this drops a byte order mark and the zero bytes of UTF-16. */
-function certificatesIn(bytes: Buffer): string {
-  const text = bytes.toString('latin1').replace(/[^\t\r\n -~]/g, '');
-  return (
-    text
-      .match(/-----BEGIN ([A-Z\d]+ )?CERTIFICATE-----.+?-----END ([A-Z\d]+ )?CERTIFICATE-----/gs)
-      ?.join('\n') ?? ''
-  );
 }
