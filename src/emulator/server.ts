@@ -9,7 +9,7 @@ import { type Addresses, createPortSets, type Ports, variablesOf } from './core/
 import { realTime, type Time } from './core/time.ts';
 import type { Emulator } from './emulator.ts';
 import { createFirestoreEmulator, type FirestoreOptions } from './firestore/service.ts';
-import { type AccountDefinition, createAccounts } from './iam/accounts.ts';
+import { type AccountDefinition, checkAccounts, createAccounts } from './iam/accounts.ts';
 import { createAuthority, owner } from './iam/authority.ts';
 import { guarded } from './iam/guard.ts';
 import { listen } from './listen.ts';
@@ -99,8 +99,7 @@ export async function startEmulator<T extends Time = Time>(
     );
   const { strict, production } = modeOf(options);
   const { accounts: definitions = [] } = options;
-  if (!Array.isArray(definitions))
-    throw new Error('accounts must be an array of { email, grants, ports }');
+  checkAccounts(definitions);
   await prepareProtos();
   const time: T = options.time ?? (realTime() as Time as T);
   const faults = createFaults(strict ? withEmptyPulls(options.faults) : options.faults);

@@ -1,4 +1,5 @@
 import { methodRules } from './methods.ts';
+import { listOf, matching, numeric, objectOf, oneOf, optional } from './schema.ts';
 
 /** The faults that can be injected. */
 export const faultKinds = {
@@ -101,7 +102,19 @@ const matchesRpc = ({ rpc }: FaultRule, called: string | undefined): boolean =>
   rpc === called ||
   (rpc === 'Firestore.Commit' && called === 'Firestore.BatchWrite');
 const delayKinds: readonly FaultKind[] = ['reorder', 'delay', 'slow-call'];
-const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'];
+const ruleFields = {
+  kind: oneOf(...Object.keys(faultKinds)),
+  rpc: optional(
+    matching(
+      /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|FirestoreAdmin|CloudTasks)\.\w+$/,
+      'of the form Publisher.Publish',
+    ),
+  ),
+  resource: optional(matching(/^\S*$/, 'part of a name, as a string without white space')),
+  probability: optional(numeric('a number from 0 to 1', (share) => share >= 0 && share <= 1)),
+  times: optional(numeric('a whole number above 0', (n) => Number.isSafeInteger(n) && n > 0)),
+  delayMs: optional(numeric('a number above 0', (ms) => ms > 0)),
+};
 
 /**
  * Validates rules at run time, since they may come from a file or over HTTP.
@@ -110,57 +123,22 @@ const ruleFields = ['kind', 'rpc', 'resource', 'probability', 'times', 'delayMs'
  * plan
  */
 export function checkRules(given: unknown): readonly FaultRule[] {
-  if (!Array.isArray(given)) throw new Error('the fault rules must be an array');
-  for (const [index, rule] of given.entries()) {
-    const problem = problemIn(rule);
-    if (problem) throw new Error(`fault rule ${index + 1}: ${problem}`);
-  }
-  return given;
+  listOf(objectOf(ruleFields, { problemIn }))(given, 'faults');
+  return given as FaultRule[];
 }
 
-function problemIn(rule: unknown): string | undefined {
-  if (typeof rule !== 'object' || rule === null) return 'it must be an object';
-  const { kind, rpc, resource, probability, times, delayMs } = rule as Record<string, unknown>;
-  if (typeof kind !== 'string' || !Object.hasOwn(faultKinds, kind))
-    return `unknown kind ${JSON.stringify(kind)}; expected one of ${Object.keys(faultKinds).join(', ')}`;
-  const unknown = Object.keys(rule).find((field) => !ruleFields.includes(field));
-  if (unknown !== undefined)
-    return `unknown field "${unknown}"; expected one of ${ruleFields.join(', ')}`;
-  const wrongCall = rpc === undefined ? undefined : problemInCall(kind as FaultKind, rpc);
-  if (wrongCall) return wrongCall;
-  if (resource !== undefined && typeof resource !== 'string') return 'resource must be a string';
-  const quoted = Object.entries({ probability, times, delayMs }).find(
-    ([, value]) => typeof value === 'string',
-  );
-  if (quoted)
-    return `${quoted[0]} is the string ${JSON.stringify(quoted[1])}; it must be a number, without quotes`;
-  if (
-    probability !== undefined &&
-    !(typeof probability === 'number' && probability >= 0 && probability <= 1)
-  )
-    return `probability is ${JSON.stringify(probability)}; it must be from 0 to 1`;
-  if (times !== undefined && !(Number.isSafeInteger(times) && Number(times) > 0))
-    return `times is ${JSON.stringify(times)}; it must be a whole number above 0`;
-  const delays = delayKinds.includes(kind as FaultKind);
-  if (delays && !(typeof delayMs === 'number' && delayMs > 0))
-    return `"${kind}" needs delayMs above 0`;
-  return !delays && delayMs !== undefined ? `"${kind}" does not take delayMs` : undefined;
-}
-
-function problemInCall(kind: FaultKind, rpc: unknown): string | undefined {
-  const given = `rpc is ${JSON.stringify(rpc)}`;
-  const [, service] =
-    /^(Publisher|Subscriber|SchemaService|IAMPolicy|Firestore|FirestoreAdmin|CloudTasks)\.\w+$/.exec(
-      typeof rpc === 'string' ? rpc : '',
-    ) ?? [];
-  if (service === undefined) return `${given}; it must be of the form Publisher.Publish`;
+function problemIn({ kind, rpc, delayMs }: FaultRule): string | undefined {
+  if (delayKinds.includes(kind) !== (delayMs !== undefined))
+    return `"${kind}" ${delayMs === undefined ? 'needs delayMs above 0' : 'does not take delayMs'}`;
+  if (rpc === undefined) return undefined;
   if (!callKinds.includes(kind))
     return `"${kind}" happens to messages, not to calls; leave rpc out`;
+  const [service] = rpc.split('.');
   const calls =
     callsOfKind[kind] ?? Object.keys(methodRules).filter((name) => name.startsWith(`${service}.`));
-  return calls.includes(String(rpc))
+  return calls.includes(rpc)
     ? undefined
-    : `${given}, so "${kind}" would never fire; it must be one of ${calls.join(', ')}`;
+    : `rpc is "${rpc}", so "${kind}" would never fire; it must be one of ${calls.join(', ')}`;
 }
 
 type ActiveRule = {

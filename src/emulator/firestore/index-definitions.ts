@@ -1,3 +1,5 @@
+import { isObject, listOf, matching, objectOf, oneOf, optional, rule } from '../core/schema.ts';
+
 /** Whether an index serves queries on one collection or on a collection group. */
 export type QueryScope = 'COLLECTION' | 'COLLECTION_GROUP';
 export type IndexField = {
@@ -30,89 +32,46 @@ export type IndexDefinitions = {
   readonly fieldOverrides?: readonly FieldOverride[];
 };
 
-/**
- * Validates index definitions and converts them to the current format. Like `firebase deploy`, it
- * also accepts the format of Firestore's first API.
- *
- * @throws Error that names the invalid entry
- */
-export function checkIndexes(given: unknown): IndexDefinitions {
-  if (!isObject(given)) throw new Error('the index definitions must be an object');
-  const indexes = entriesOf(given, 'indexes').map(toCurrentIndex);
-  for (const [index, entry] of indexes.entries()) {
-    const fields = isObject(entry) && Array.isArray(entry.fields) ? entry.fields : [];
-    const isValid =
-      isObject(entry) &&
-      isText(entry.collectionGroup) &&
-      isScope(entry.queryScope) &&
-      fields.length > 0 &&
-      fields.every(isField);
-    if (!isValid)
-      throw new Error(
-        `indexes[${index}] needs collectionGroup, queryScope and fields, each with fieldPath and order or arrayConfig`,
-      );
-  }
-  for (const [index, entry] of entriesOf(given, 'fieldOverrides').entries()) {
-    const modes = isObject(entry) ? (entry.indexes ?? []) : undefined;
-    const isValid =
-      isObject(entry) &&
-      isText(entry.collectionGroup) &&
-      isText(entry.fieldPath) &&
-      Array.isArray(modes) &&
-      modes.every(isMode);
-    if (!isValid)
-      throw new Error(
-        `fieldOverrides[${index}] needs collectionGroup, fieldPath and indexes, each with order or arrayConfig`,
-      );
-  }
-  return given.indexes === undefined ? given : { ...given, indexes: indexes as CompositeIndex[] };
-}
+const name = matching(/^\S(.*\S)?$/, 'a name, without white space around it');
+const queryScope = oneOf('COLLECTION', 'COLLECTION_GROUP');
+const modes = {
+  order: optional(oneOf('ASCENDING', 'DESCENDING')),
+  arrayConfig: optional(oneOf('CONTAINS')),
+  vectorConfig: optional(rule('an object', isObject)),
+};
+/** Google's exports add fields to an index, such as `density`. */
+const isOpen = true;
+const problemIn = (field: Readonly<Record<string, unknown>>) =>
+  Object.keys(modes).filter((mode) => field[mode] !== undefined).length !== 1 &&
+  'it needs exactly one of order, arrayConfig and vectorConfig';
+const replacedBy = (names: string) =>
+  optional(rule(`replaced by ${names}: it is the format of Firestore's first API`, () => false));
+const mode = replacedBy('order or arrayConfig');
 
-function entriesOf(given: Record<string, unknown>, list: string): readonly unknown[] {
-  const entries = given[list] ?? [];
-  if (!Array.isArray(entries)) throw new Error(`${list} in the index definitions must be an array`);
-  return entries;
-}
-
-function toCurrentIndex(entry: unknown): unknown {
-  if (!isObject(entry)) return entry;
-  const {
-    collectionId,
-    collectionGroup = collectionId,
-    queryScope = 'COLLECTION',
-    fields,
-    ...rest
-  } = entry;
-  return {
-    ...rest,
-    collectionGroup,
+const index = objectOf(
+  {
+    collectionId: replacedBy('collectionGroup and queryScope'),
+    collectionGroup: name,
     queryScope,
-    fields: Array.isArray(fields) ? fields.map(toCurrentField) : fields,
-  };
-}
+    fields: listOf(objectOf({ fieldPath: name, mode, ...modes }, { isOpen, problemIn })),
+  },
+  { isOpen, problemIn: ({ fields }: CompositeIndex) => fields.length === 0 && 'fields is empty' },
+);
+const fieldOverride = objectOf({
+  collectionGroup: name,
+  fieldPath: name,
+  ttl: optional(rule('true or false', (ttl) => typeof ttl === 'boolean')),
+  indexes: optional(
+    listOf(objectOf({ queryScope: optional(queryScope), ...modes }, { isOpen, problemIn })),
+  ),
+});
+const definitions = objectOf({
+  indexes: optional(listOf(index)),
+  fieldOverrides: optional(listOf(fieldOverride)),
+});
 
-function toCurrentField(field: unknown): unknown {
-  if (!isObject(field) || field.mode === undefined) return field;
-  const { mode, ...rest } = field;
-  return {
-    ...(mode === 'ARRAY_CONTAINS' ? { arrayConfig: 'CONTAINS' } : { order: mode }),
-    ...rest,
-  };
-}
-
-const isObject = (given: unknown): given is Record<string, unknown> =>
-  typeof given === 'object' && given !== null && !Array.isArray(given);
-const isText = (given: unknown) => typeof given === 'string' && given !== '';
-const isScope = (given: unknown) => given === 'COLLECTION' || given === 'COLLECTION_GROUP';
-const isField = (given: unknown) => isObject(given) && isText(given.fieldPath) && isMode(given);
-
-function isMode(given: unknown): boolean {
-  if (!isObject(given)) return false;
-  const { order, arrayConfig, vectorConfig } = given;
-  return (
-    order === 'ASCENDING' ||
-    order === 'DESCENDING' ||
-    arrayConfig === 'CONTAINS' ||
-    isObject(vectorConfig)
-  );
+/** @throws Error with the path of the invalid value, and the allowed values */
+export function checkIndexes(given: unknown): IndexDefinitions {
+  definitions(given, 'indexFile');
+  return given as IndexDefinitions;
 }

@@ -1,6 +1,7 @@
 import { hostVariables, type Ports } from '../core/port-sets.ts';
+import { listOf, matching, numeric, objectOf, optional } from '../core/schema.ts';
 import type { Authority } from './authority.ts';
-import { checkEmail, checkGrants, type Grant } from './grants.ts';
+import { type Grant, grantSchema } from './grants.ts';
 
 /** A service account of an emulator that enforces IAM (`strict`). */
 export type Account = {
@@ -43,7 +44,8 @@ export function createAccounts(
   };
   return {
     async define(definition) {
-      const { email, grants, ports } = checkDefinition(definition);
+      accountSchema(definition, 'account');
+      const { email, grants, ports } = structuredClone(definition as AccountDefinition);
       const account = await (accounts.get(email) ?? open(email, ports ?? {}));
       if (ports && !hasPorts(account, ports))
         throw new Error(`${email} already has other ports; leave ports out to change its grants`);
@@ -59,31 +61,21 @@ const hasPorts = ({ env }: Account, ports: Ports) =>
     ([service, port]) => !port || env[hostVariables[service as keyof Ports]]?.endsWith(`:${port}`),
   );
 
-const isObject = (given: unknown): given is Record<string, unknown> =>
-  typeof given === 'object' && given !== null && !Array.isArray(given);
+const port = optional(
+  numeric('a whole number from 0 to 65535', (n) => Number.isInteger(n) && n >= 0 && n <= 65_535),
+);
+const accountSchema = objectOf({
+  email: matching(
+    /^[^\s@:/]+@[^\s@:/]+$/,
+    'an email address, such as shop@PROJECT.iam.gserviceaccount.com',
+  ),
+  grants: optional(listOf(grantSchema)),
+  ports: optional(objectOf({ pubsub: port, firestore: port, tasks: port })),
+});
 
-function checkDefinition(given: unknown): AccountDefinition {
-  if (!isObject(given)) throw new Error('an account must be an object { email, grants, ports }');
-  const { email: address, grants, ports, ...others } = given;
-  const email = checkEmail(address);
-  const [unknown] = Object.keys(others);
-  if (unknown !== undefined)
-    throw new Error(
-      `the account ${email} has the unknown field "${unknown}"; expected one of email, grants, ports`,
-    );
-  const isPort = ([service, port]: [string, unknown]) =>
-    Object.hasOwn(hostVariables, service) &&
-    typeof port === 'number' &&
-    Number.isInteger(port) &&
-    port >= 0 &&
-    port <= 65_535;
-  if (ports !== undefined && !(isObject(ports) && Object.entries(ports).every(isPort)))
-    throw new Error(
-      `the ports of ${email} must be { pubsub, firestore, tasks }, each a whole number from 0 to 65535`,
-    );
-  return {
-    email,
-    ...(grants !== undefined && { grants: checkGrants(email, grants) }),
-    ...(ports !== undefined && { ports }),
-  };
+/** @throws Error with the path of the invalid value, or for an account that is listed twice */
+export function checkAccounts(given: readonly AccountDefinition[]): void {
+  listOf(accountSchema)(given, 'accounts');
+  const twice = given.map(({ email }) => email).find((one, at, all) => all.indexOf(one) < at);
+  if (twice) throw new Error(`accounts has ${twice} twice; put all its grants into one entry`);
 }

@@ -84,7 +84,7 @@ describe('pubsub-toolkit emulator: bad input ends with one sentence and exit cod
     const file = join(folder, 'faults.json');
     writeFileSync(file, '[{"kind":"droop-ack"}]');
     expect(await refused('--faults', file)).toContain(
-      'fault rule 1: unknown kind "droop-ack"; expected one of duplicate, ',
+      'faults[0].kind is the string "droop-ack"; it must be one of duplicate, ',
     );
     writeFileSync(file, '{');
     expect(await refused('--faults', file)).toContain(`--faults: ${file} cannot be read as JSON`);

@@ -103,8 +103,8 @@ describe('the HTTP side of the emulator', () => {
   });
 
   test.each([
-    ['PUT', '/faults', '[{"kind":"droop"}]', 400, 'fault rule 1: unknown kind "droop"'],
-    ['PUT', '/faults', '{}', 400, 'the fault rules must be an array'],
+    ['PUT', '/faults', '[{"kind":"droop"}]', 400, 'faults[0].kind is the string "droop"'],
+    ['PUT', '/faults', '{}', 400, 'faults is an object; it must be an array'],
     ['PUT', '/faults', '[', 400, 'the body is not valid JSON'],
     ['DELETE', '/faults', undefined, 404, 'there is no DELETE /faults; there are GET /'],
     [
@@ -326,7 +326,7 @@ describe('starting', () => {
     const dataDir = mkdtempSync(join(tmpdir(), 'ptk-refused-'));
     const indexes = { indexes: [{}] } as unknown as IndexDefinitions;
     await expect(startEmulator({ dataDir, firestore: { indexes } })).rejects.toThrow(
-      'indexes[0] needs collectionGroup',
+      'indexes[0].collectionGroup is missing',
     );
     await started({ dataDir });
     await emulator?.close();

@@ -421,9 +421,10 @@ describe('accounts', () => {
     [{ email: 'app' }, 'must be an email address'],
     [
       { email, grants: [{ role: 'roles/pubsub.publish' }] },
-      'unknown role "roles/pubsub.publish"; expected one of',
+      'accounts[0].grants[0].role is the string "roles/pubsub.publish"; it must be a custom role, or one of',
     ],
-    [{ email, grants: [{ role: 'pubsub.publisher' }] }, 'unknown role'],
+    [{ email, grants: [{ role: 'pubsub.publisher' }] }, 'role is the string "pubsub.publisher"'],
+    [{ email, grants: [{ role: 'roles/owner', on: `${topic} ` }] }, 'must be a full resource name'],
     [{ email, grants: [{ role: 'roles/owner', on: 'orders' }] }, 'must be a full resource name'],
     [{ email, grants: [{ role: 'roles/owner', resource: topic }] }, 'unknown field "resource"'],
     [{ email, grants: [{ role: 'projects/shop/roles/own' }] }, 'needs permissions'],
@@ -431,6 +432,12 @@ describe('accounts', () => {
     [{ email, ports: { pubsub: -1 } }, 'from 0 to 65535'],
   ])('%j is refused', async (definition, text) => {
     await expect(startEmulator({ strict: true, accounts: [definition] })).rejects.toThrow(text);
+  });
+
+  test('that are listed twice are refused, since the second would replace the grants of the first', async () => {
+    await expect(startEmulator({ strict: true, accounts: [{ email }, { email }] })).rejects.toThrow(
+      `accounts has ${email} twice`,
+    );
   });
 
   test('need a strict emulator', async () => {

@@ -92,54 +92,61 @@ describe('faults', () => {
   });
 
   test.each([
-    [{ kind: 'droop-ack' }, 'unknown kind "droop-ack"; expected one of duplicate, reorder'],
-    [{}, 'unknown kind undefined'],
-    ['duplicate', 'it must be an object'],
-    [{ kind: 'duplicate', propability: 1 }, 'unknown field "propability"'],
-    [{ kind: 'duplicate', probability: 1.1 }, 'probability is 1.1; it must be from 0 to 1'],
-    [{ kind: 'duplicate', times: 0 }, 'times is 0; it must be a whole number above 0'],
+    [
+      { kind: 'droop-ack' },
+      '.kind is the string "droop-ack"; it must be one of duplicate, reorder',
+    ],
+    [{}, '.kind is missing'],
+    ['duplicate', ' is the string "duplicate"; it must be an object'],
+    [{ kind: 'duplicate', propability: 1 }, ' has the unknown field "propability"'],
+    [
+      { kind: 'duplicate', probability: 1.1 },
+      '.probability is 1.1; it must be a number from 0 to 1',
+    ],
+    [{ kind: 'duplicate', times: 0 }, '.times is 0; it must be a whole number above 0'],
     [
       { kind: 'duplicate', rpc: 'Publisher.Publish' },
-      '"duplicate" happens to messages, not to calls',
+      ': "duplicate" happens to messages, not to calls',
     ],
     [
       { kind: 'fail-before', rpc: 'Publish' },
-      'rpc is "Publish"; it must be of the form Publisher.Publish',
+      '.rpc is the string "Publish"; it must be of the form Publisher.Publish',
     ],
     [
       { kind: 'fail-before', rpc: 'Firestore.commit' },
-      'rpc is "Firestore.commit", so "fail-before" would never fire; it must be one of',
+      ': rpc is "Firestore.commit", so "fail-before" would never fire; it must be one of',
     ],
     [
       { kind: 'answer-lost', rpc: 'Publisher.Pubish' },
-      'rpc is "Publisher.Pubish", so "answer-lost" would never fire',
+      ': rpc is "Publisher.Pubish", so "answer-lost" would never fire',
     ],
     [
       { kind: 'close-stream', rpc: 'Subscriber.Pull' },
-      'rpc is "Subscriber.Pull", so "close-stream" would never fire',
+      ': rpc is "Subscriber.Pull", so "close-stream" would never fire',
     ],
     [
       { kind: 'abort-transaction', rpc: 'Firestore.Write' },
-      'rpc is "Firestore.Write", so "abort-transaction" would never fire',
+      ': rpc is "Firestore.Write", so "abort-transaction" would never fire',
     ],
     [
       { kind: 'duplicate', probability: '0.25' },
-      'probability is the string "0.25"; it must be a number, without quotes',
+      '.probability is the string "0.25"; it must be a number',
     ],
+    [{ kind: 'delay', delayMs: '5' }, '.delayMs is the string "5"; it must be a number'],
+    [{ kind: 'fail-before', resource: 7 }, '.resource is 7; it must be part of a name'],
     [
-      { kind: 'delay', delayMs: '5' },
-      'delayMs is the string "5"; it must be a number, without quotes',
+      { kind: 'duplicate', resource: ' orders ' },
+      '.resource is the string " orders "; it must be part of a name, as a string without white space',
     ],
-    [{ kind: 'fail-before', resource: 7 }, 'resource must be a string'],
-    [{ kind: 'reorder' }, '"reorder" needs delayMs above 0'],
-    [{ kind: 'delay', delayMs: 0 }, '"delay" needs delayMs above 0'],
-    [{ kind: 'slow-call', delayMs: -1 }, '"slow-call" needs delayMs above 0'],
-    [{ kind: 'duplicate', delayMs: 5 }, '"duplicate" does not take delayMs'],
+    [{ kind: 'reorder' }, ': "reorder" needs delayMs above 0'],
+    [{ kind: 'delay', delayMs: 0 }, '.delayMs is 0; it must be a number above 0'],
+    [{ kind: 'slow-call', delayMs: -1 }, '.delayMs is -1; it must be a number above 0'],
+    [{ kind: 'duplicate', delayMs: 5 }, ': "duplicate" does not take delayMs'],
   ])('createFaults, add and replace reject the rule %j', (given, reason) => {
     const rule = given as FaultRule;
     const faults = createFaults();
     expect(() => createFaults({ seed: 1, rules: [{ kind: 'duplicate' }, rule] })).toThrow(
-      `fault rule 2: ${reason}`,
+      `faults[1]${reason}`,
     );
     expect(() => faults.add(rule)).toThrow(reason);
     expect(() => faults.replace([rule])).toThrow(reason);

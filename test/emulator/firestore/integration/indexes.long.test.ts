@@ -274,17 +274,17 @@ for (const target of firestoreTargets(lax)) {
 
 describe('Firestore index definitions', () => {
   test.each([
-    [7, 'the index definitions must be an object'],
-    [{ indexes: {} }, 'indexes in the index definitions must be an array'],
+    [7, 'indexFile is 7; it must be an object'],
+    [{ indexes: {} }, 'indexes is an object; it must be an array'],
     [
       { indexes: [composite(asc('a')), { fields: [asc('a')] }] },
-      'indexes[1] needs collectionGroup, queryScope and fields',
+      'indexes[1].collectionGroup is missing',
     ],
-    [{ indexes: [composite({ fieldPath: 'a', order: 'UP' })] }, 'indexes[0] needs'],
     [
-      { fieldOverrides: [{ collectionGroup: 'c' }] },
-      'fieldOverrides[0] needs collectionGroup, fieldPath and indexes',
+      { indexes: [composite({ fieldPath: 'a', order: 'UP' })] },
+      'indexes[0].fields[0].order is the string "UP"',
     ],
+    [{ fieldOverrides: [{ collectionGroup: 'c' }] }, 'fieldOverrides[0].fieldPath is missing'],
   ])('%j is refused: %s', (given, says) => {
     expect(() => checkIndexes(given)).toThrow(says);
   });

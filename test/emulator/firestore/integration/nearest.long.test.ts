@@ -20,7 +20,7 @@ const fields = [
 ];
 const emulator = await embeddedFirestore();
 const strict = await embeddedFirestore(manualTime(), {
-  indexes: { indexes: [{ collectionGroup: 'c', fields }] },
+  indexes: { indexes: [{ collectionGroup: 'c', queryScope: 'COLLECTION', fields }] },
 });
 afterAll(() => Promise.all([emulator.stop(), strict.stop()]));
 
