@@ -1,5 +1,6 @@
 import { openDeployable } from '../functions/deployable.ts';
 import { releaseService } from '../functions/release.ts';
+import { readEnvironment } from '../src/runtime/config/settings.ts';
 import { preferBundledClients } from '../src/shared/backends/packages.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import { createApp } from './app.ts';
@@ -7,7 +8,7 @@ import { createApp } from './app.ts';
 try {
   preferBundledClients(import.meta.dirname);
   const { flush, ...service } = await releaseService(
-    await openDeployable('appengine', process.env),
+    await openDeployable('appengine', readEnvironment(process.env)),
   );
   const app = createApp({ ...service, isOnAppEngine: Boolean(process.env.GAE_SERVICE) });
   const port = process.env.PORT ?? '8080';

@@ -1,4 +1,5 @@
 import { http } from '@google-cloud/functions-framework';
+import { readEnvironment } from '../src/runtime/config/settings.ts';
 import { preferBundledClients } from '../src/shared/backends/packages.ts';
 import { textOf } from '../src/shared/core/errors.ts';
 import type { Environment } from '../src/shared/core/options.ts';
@@ -35,8 +36,9 @@ try {
     );
   preferBundledClients(import.meta.dirname);
   keepBodyBytes();
-  const handle = await start(process.env, import.meta.dirname);
-  http(target, outsideDomain(withProbes(target, process.env, handle)));
+  const environment = readEnvironment(process.env);
+  const handle = await start(environment, import.meta.dirname);
+  http(target, outsideDomain(withProbes(target, environment, handle)));
 } catch (error) {
   console.error(`${target || 'the function'} does not start: ${textOf(error)}`);
   process.exit(1);

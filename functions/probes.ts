@@ -1,5 +1,5 @@
 import { answerProbeAt } from '../src/shared/backends/transports/route-probes.ts';
-import { type Environment, trimAndUnquote } from '../src/shared/core/options.ts';
+import type { Environment } from '../src/shared/core/options.ts';
 import type { HttpFunction } from './http.ts';
 
 /**
@@ -11,7 +11,7 @@ export function withProbes(
   environment: Environment,
   next: HttpFunction,
 ): HttpFunction {
-  const route = { kind, subscription: trimAndUnquote(environment.SUBSCRIPTION) || undefined };
+  const route = { kind, subscription: environment.SUBSCRIPTION || undefined };
   return async (request, response) => {
     const reply = request.method === 'PUT' && answerProbeAt(request.headers, route);
     if (reply) response.status(reply.status).end();

@@ -7,7 +7,7 @@ import { checkIndexes } from '../emulator/firestore/index-definitions.ts';
 import type { AccountDefinition } from '../emulator/iam/accounts.ts';
 import { modeVariables } from '../emulator/mode.ts';
 import type { Emulator, EmulatorOptions } from '../emulator/server.ts';
-import { type Environment, trimAndUnquote } from '../shared/core/options.ts';
+import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { addressFile, portsOf, saveVariables, whole } from './command-line/emulator-flags.ts';
 import { UsageError } from './command-line/failure.ts';
@@ -49,7 +49,7 @@ export async function runEmulator(
     strict,
     production,
     accounts: definitions,
-    host: trimAndUnquote(flags.host),
+    host: flags.host.trim(),
     ports: portsOf(flags),
     faults: {
       seed,
@@ -155,9 +155,7 @@ const defaultProject = 'local';
 
 function exportsOf(variables: Variables, environment: Environment): string {
   const project =
-    variables.GOOGLE_CLOUD_PROJECT ||
-    trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT ?? '') ||
-    defaultProject;
+    variables.GOOGLE_CLOUD_PROJECT || environment.GOOGLE_CLOUD_PROJECT || defaultProject;
   return assignmentsOf({ ...variables, GOOGLE_CLOUD_PROJECT: project })
     .map((assignment) => `export ${assignment}`)
     .join('\n');
@@ -171,7 +169,7 @@ function oneOf<const Choice extends string>(
   text: string,
   choices: readonly Choice[],
 ): Choice {
-  const found = choices.find((choice) => choice === trimAndUnquote(text).toLowerCase());
+  const found = choices.find((choice) => choice === text.trim().toLowerCase());
   if (found === undefined)
     throw new UsageError(`${flag} is "${text}"; it must be ${choices.join(' or ')}`);
   return found;

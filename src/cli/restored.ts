@@ -50,7 +50,7 @@ export async function runRestored(
     const subscriptions = [...registered.keys()];
     const plan = () => Promise.all([...registered].map((one) => restore.planSeek(one, seekMs)));
     if (flags.seek !== undefined) {
-      if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT?.trim())
+      if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT)
         checkInferredProject(
           call,
           runtime,

@@ -3,6 +3,7 @@ import { type Operator, operatorOf } from '../operator/operator.ts';
 import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config/config.ts';
 import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
+import { readEnvironment } from '../runtime/config/settings.ts';
 import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
 import { checkCredentials } from '../shared/backends/google/credentials.ts';
 import type { Database } from '../shared/backends/store/database.ts';
@@ -32,7 +33,7 @@ export async function openConnection({
   database,
   databaseFlags,
 }: ConnectionParts): Promise<Connection> {
-  const environment = { ...given, ...emulator?.env };
+  const environment = readEnvironment({ ...given, ...emulator?.env });
   let isFallback = false;
   const mayFallBack = async () => {
     isFallback = true;

@@ -51,7 +51,7 @@ export async function withRegisteredProject(
   address: PostgresAddress | undefined,
   log: Log,
 ): Promise<Environment> {
-  if (!address || environment.GOOGLE_CLOUD_PROJECT?.trim()) return environment;
+  if (!address || environment.GOOGLE_CLOUD_PROJECT) return environment;
   const settings = probeSettings(environment);
   const store = (await postgresOf(address)).openStore({ system, log });
   // Errors are reported by the next caller that opens the database.

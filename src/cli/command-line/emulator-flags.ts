@@ -1,6 +1,6 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { UsageError } from './failure.ts';
 
 /** A file in the data folder with the addresses of the emulator that uses the folder. */
@@ -22,8 +22,8 @@ export const saveVariables = (dataDir: string, variables: Environment): void =>
   writeFileSync(join(dataDir, addressFile), JSON.stringify(variables));
 
 export function whole(flag: string, text: string, most: number): number {
-  const number = Number(trimAndUnquote(text));
-  if (!/^\d+$/.test(trimAndUnquote(text)) || number > most)
+  const number = Number(text);
+  if (!/^\d+$/.test(text.trim()) || number > most)
     throw new UsageError(`${flag} is "${text}"; it must be a whole number from 0 to ${most}`);
   return number;
 }

@@ -1,6 +1,6 @@
 import type { Config } from '../../runtime/config/config.ts';
 import { type PostgresAddress, publicUrlOf } from '../../runtime/config/decide-database.ts';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { printable } from '../../shared/core/printable.ts';
 
 type Located = Pick<Config, 'projectId' | 'postgres'> & {
@@ -32,11 +32,11 @@ export type Where = ReturnType<typeof whereOf>;
  */
 export const whereIn = (environment: Environment, postgres: PostgresAddress | undefined): Where =>
   whereOf({
-    projectId: trimAndUnquote(environment.GOOGLE_CLOUD_PROJECT),
+    projectId: environment.GOOGLE_CLOUD_PROJECT ?? '',
     postgres,
     settings: {
-      FIRESTORE_DATABASE: trimAndUnquote(environment.FIRESTORE_DATABASE) || '(default)',
-      COLLECTION_PREFIX: trimAndUnquote(environment.COLLECTION_PREFIX),
+      FIRESTORE_DATABASE: environment.FIRESTORE_DATABASE || '(default)',
+      COLLECTION_PREFIX: environment.COLLECTION_PREFIX ?? '',
     },
     emulators: {
       pubsub: environment.PUBSUB_EMULATOR_HOST,

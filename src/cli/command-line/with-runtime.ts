@@ -76,7 +76,7 @@ export async function commandConfig(
     { postgres },
   );
   call.dialog?.announce(whereOf(config));
-  if (!environment.GOOGLE_CLOUD_PROJECT?.trim() && config.projectId && mayReachProject(call))
+  if (!environment.GOOGLE_CLOUD_PROJECT && config.projectId && mayReachProject(call))
     warn(
       call,
       commandLog(),

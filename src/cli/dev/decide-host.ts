@@ -1,7 +1,6 @@
 import { isIPv4, isIPv6 } from 'node:net';
 import { checkAddress, type HostAdvice } from '../../emulator/callers.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { trimAndUnquote } from '../../shared/core/options.ts';
 import { UsageError } from '../command-line/failure.ts';
 
 /** The host names that a route's `http://` URL may have without `--host`. */
@@ -24,7 +23,7 @@ export function parseHost(value: string | undefined): string | undefined {
 
 function checkedHost(value: string): string {
   try {
-    return checkAddress(trimAndUnquote(value));
+    return checkAddress(value.trim());
   } catch (error) {
     throw new UsageError(textOf(error).replace(/^the host/, '--host'));
   }

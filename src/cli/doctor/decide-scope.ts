@@ -1,5 +1,5 @@
 import { type FunctionKind, functionKinds } from '../../operator/subscriptions/decide-function.ts';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import type { Environment } from '../../shared/core/options.ts';
 
 /** Why the checks of a feature do not apply to a deployment, or false if they do apply. */
 type Absence = string | false;
@@ -72,11 +72,9 @@ export function scopeOf(
   own = functionOf(environment),
 ): Scope {
   const present = deployed ?? (own && [own]);
-  const [store, mode, delayMode] = [
-    environment.STORE,
-    environment.DEDUP_MODE,
-    environment.DELAY_MODE,
-  ].map((value) => trimAndUnquote(value ?? ''));
+  const [store, mode, delayMode] = ['STORE', 'DEDUP_MODE', 'DELAY_MODE'].map(
+    (name) => environment[name]?.toLowerCase() ?? '',
+  );
   const has = (kind: FunctionKind) => present?.includes(kind) ?? true;
   const hasStreams = has('fifo') || has('route') || has('delay');
   const isKeysOnly = !hasStreams && mode !== 'inbox';

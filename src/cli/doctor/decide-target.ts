@@ -1,5 +1,5 @@
 import { shortName } from '../../shared/core/names.ts';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { type Scope, scopeOf } from './decide-scope.ts';
 import type { DeployedFunction, TerraformOutput } from './terraform-output.ts';
 
@@ -61,7 +61,7 @@ export function targetOf(
   // findings to those subscriptions, which would hide the delayed messages that are stuck.
   const ofFunctions = first && live ? functions.map(({ subscription }) => subscription) : [];
   const listed = named.length > 0 ? named : [...(output?.subscriptions ?? []), ...ofFunctions];
-  const own = trimAndUnquote(given.SUBSCRIPTION ?? '');
+  const own = given.SUBSCRIPTION ?? '';
   const isListed = first !== undefined && listed.map(shortName).includes(own);
   return {
     environment: scope.isFunctions ? withoutRedis(given) : given,

@@ -6,7 +6,7 @@ import { findIdentity } from '../../shared/backends/google/identity.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { printable } from '../../shared/core/printable.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
 import type { Dialog } from '../command-line/dialog.ts';
@@ -88,7 +88,7 @@ export async function runLive({
     ...placeOf(settings, environment, ownPackage().folder, postgres?.place),
     timeoutMs: timeoutMs / 2,
   };
-  checkProbeTopicName(trimAndUnquote(probeTopic ?? ''), [
+  checkProbeTopicName(probeTopic ?? '', [
     ...flags.topic,
     ...subscriptions,
     settings.DEAD_LETTER_TOPIC,

@@ -1,6 +1,6 @@
 import { readSettings, settings } from '../../runtime/config/settings.ts';
 import { errorCodeOf, invalid, textOf } from '../../shared/core/errors.ts';
-import { type Environment, readOptions, trimAndUnquote } from '../../shared/core/options.ts';
+import { type Environment, readOptions } from '../../shared/core/options.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
@@ -14,7 +14,7 @@ export type SoundSettings = ReturnType<typeof soundSettings>;
  * with each invalid variable.
  */
 export function soundSettings(given: Environment) {
-  if (trimAndUnquote(given.GOOGLE_CLOUD_PROJECT ?? '') === '')
+  if (!given.GOOGLE_CLOUD_PROJECT)
     throw invalid(
       `GOOGLE_CLOUD_PROJECT is not set; doctor needs it. ${settings.GOOGLE_CLOUD_PROJECT.about}`,
     );

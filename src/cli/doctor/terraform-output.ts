@@ -4,11 +4,10 @@ import {
   functionKinds,
   subscriptionOfDeadLetterTopic,
 } from '../../operator/subscriptions/decide-function.ts';
+import { readEnvironment } from '../../runtime/config/settings.ts';
 import { invalid, textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { readFileArgument } from '../command-line/json-argument.ts';
-
-type Variables = Readonly<Record<string, string>>;
 
 /** A function that Terraform's root module has deployed. */
 export type DeployedFunction = {
@@ -25,7 +24,7 @@ export type TerraformOutput = {
    * The environment variables of the user's own service; absent if Terraform's outputs describe
    * only the toolkit's functions.
    */
-  readonly variables?: Variables;
+  readonly variables?: Environment;
   /** The full names of the subscriptions of the user's own service. */
   readonly subscriptions: readonly string[];
   /**
@@ -40,9 +39,14 @@ export type TerraformOutput = {
   readonly functions?: readonly DeployedFunction[];
 };
 
-const isVariables = (value: unknown): value is Variables =>
-  typeof Object(value).GOOGLE_CLOUD_PROJECT === 'string' &&
-  Object.values(Object(value)).every((one) => typeof one === 'string');
+/** Terraform keeps the type of a number, a boolean or a null that is merged into the variables. */
+function variablesIn(output: unknown): Environment | undefined {
+  if (typeof Object(output).GOOGLE_CLOUD_PROJECT !== 'string') return undefined;
+  const texts = Object.entries(Object(output))
+    .filter(([, value]) => value !== null)
+    .map(([name, value]) => [name, typeof value === 'string' ? value : JSON.stringify(value)]);
+  return readEnvironment(Object.fromEntries(texts));
+}
 
 const fullNames = (values: readonly unknown[]): string[] =>
   values.map(String).filter((name) => /^projects\/[^/]+\/subscriptions\/[^/]+$/.test(name));
@@ -59,8 +63,8 @@ type Output = Readonly<Record<string, unknown>>;
 
 const functionsIn = (environments: Output, subscriptions: Output): DeployedFunction[] =>
   functionKeysIn(environments).flatMap(({ name, kind }) => {
-    const variables = environments[name];
-    if (!isVariables(variables)) return [];
+    const variables = variablesIn(environments[name]);
+    if (!variables) return [];
     const subscription =
       fullNames([subscriptions[name]])[0] ??
       variables.SUBSCRIPTION ??
@@ -69,39 +73,39 @@ const functionsIn = (environments: Output, subscriptions: Output): DeployedFunct
   });
 
 /**
- * Parses the JSON of `terraform output -json`, run with or without the name of an output.
+ * Reads the outputs `environment`, `connect_environment` and `subscriptions` in the JSON of
+ * `terraform output -json`, or the value of one output with variables.
  * @throws INVALID_SETTINGS, which never quotes the JSON, because the JSON holds sensitive outputs
  */
 export function parseTerraformOutput(file: Uint8Array): TerraformOutput {
+  const advice = 'pass the output of `terraform output -json`';
   let outputs: Record<string, { readonly value?: unknown } | null>;
   try {
     outputs = Object(savedJson(file));
-  } catch {
-    throw invalid('--terraform is not JSON; pass the output of `terraform output -json`');
+  } catch (error) {
+    if (error instanceof SyntaxError) throw invalid(`--terraform is not JSON; ${advice}`);
+    throw invalid(`--terraform cannot be read: ${textOf(error)}`);
   }
-  const chosen = [outputs, outputs.environment?.value].find(isVariables);
+  if (typeof outputs.terraform_version === 'string')
+    throw invalid(`--terraform is Terraform's state or plan; ${advice}`);
+  const environment = Object(outputs.environment?.value ?? outputs);
   const byKey = Object(outputs.subscriptions?.value);
-  const subscriptions = fullNames(Object.values(byKey));
-  if (chosen) return { variables: chosen, subscriptions };
-  const maps = Object.entries(outputs).flatMap(([name, output]) =>
-    isVariables(output?.value) ? [[name, output.value] as const] : [],
-  );
-  const [first] = maps;
-  const functions = functionsIn(Object(outputs.environment?.value ?? outputs), byKey);
-  if (first && maps.length === 1) {
+  const own = variablesIn(environment);
+  if (own) return { variables: own, subscriptions: fullNames(Object.values(byKey)) };
+  const functions = functionsIn(environment, byKey);
+  const variables = variablesIn(outputs.connect_environment?.value);
+  if (variables) {
     const functionSubscriptions = [
       ...new Set([
         ...fullNames(functionKeysIn(byKey).map(({ name }) => byKey[name])),
         ...functions.flatMap(({ subscription }) => subscription || []),
       ]),
     ];
-    return { variables: first[1], subscriptions: [], functionSubscriptions, functions };
+    return { variables, subscriptions: [], functionSubscriptions, functions };
   }
-  if (functions.length > 0 && !first) return { subscriptions: [], functions };
+  if (functions.length > 0) return { subscriptions: [], functions };
   throw invalid(
-    first
-      ? `--terraform has the variables of several services (${maps.map(([name]) => name).join(', ')}); pass \`terraform output -json ${first[0]}\``
-      : '--terraform has no output with GOOGLE_CLOUD_PROJECT; add `output "environment" { value = module.NAME.environment }` of the library module or the root module, and apply',
+    '--terraform has no output named environment with GOOGLE_CLOUD_PROJECT; add `output "environment" { value = module.NAME.environment }` of the library module or the root module, and apply. For an output with another name, pass `terraform output -json NAME`',
   );
 }
 

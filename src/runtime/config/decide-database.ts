@@ -6,8 +6,8 @@ import {
 import { defaultSchema } from '../../shared/backends/postgres/decide.ts';
 import { schemaName, schemaNameRule } from '../../shared/backends/postgres/options.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import { type Environment, trimAndUnquote } from '../../shared/core/options.ts';
-import { type Settings, withoutSecret } from './settings.ts';
+import type { Environment } from '../../shared/core/options.ts';
+import { readEnvironment, type Settings, withoutSecret } from './settings.ts';
 
 /** `--database-url` and `--database-schema`. */
 export type DatabaseFlags = {
@@ -32,11 +32,10 @@ export type DatabaseChoice =
       readonly isImplied: boolean;
     };
 
-const storeOf = (environment: Environment): string =>
-  trimAndUnquote(environment.STORE).toLowerCase();
+const storeOf = (environment: Environment): string => environment.STORE?.toLowerCase() ?? '';
 
 const givenSchema = (environment: Environment, flags: DatabaseFlags): string =>
-  flags.schema ?? (trimAndUnquote(environment.DATABASE_SCHEMA) || defaultSchema);
+  flags.schema ?? (environment.DATABASE_SCHEMA || defaultSchema);
 
 /** @throws INVALID_SETTINGS */
 export function schemaOf(environment: Environment, flags: DatabaseFlags): string {
@@ -54,7 +53,7 @@ export function postgresAddressOf(
   flags: DatabaseFlags,
   askedBy: string,
 ): PostgresAddress {
-  const url = trimAndUnquote(flags.url ?? environment.DATABASE_URL);
+  const url = flags.url?.trim() ?? environment.DATABASE_URL ?? '';
   const name = flags.url === undefined ? 'DATABASE_URL' : '--database-url';
   if (url === '' && flags.url === undefined)
     throw invalid(`DATABASE_URL is not set; ${askedBy} needs it`);
@@ -85,7 +84,7 @@ export function decideDatabase(
       address: postgresAddressOf(environment, flags, askedBy),
       isImplied: false,
     };
-  const url = trimAndUnquote(environment.DATABASE_URL);
+  const url = environment.DATABASE_URL ?? '';
   if (url === '' || store === 'firestore') return { database: 'firestore' };
 
   // With keys in Redis, STORE is already set to another value.
@@ -96,7 +95,7 @@ export function decideDatabase(
   });
   if (!isPostgresUrl(url))
     return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
-  if (trimAndUnquote(environment.FIRESTORE_DATABASE) !== '')
+  if (environment.FIRESTORE_DATABASE)
     return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
   const schema = givenSchema(environment, flags);
   if (!schemaName.test(schema))
@@ -126,9 +125,7 @@ export const isFirestoreByDefault = (
   database: DatabaseChoice['database'],
   environment: Environment,
 ): boolean =>
-  database === 'firestore' &&
-  storeOf(environment) === '' &&
-  trimAndUnquote(environment.FIRESTORE_DATABASE) === '';
+  database === 'firestore' && storeOf(environment) === '' && !environment.FIRESTORE_DATABASE;
 
 /** The database of a deployable, which only `STORE=postgres` switches. @throws INVALID_SETTINGS */
 export const explicitPostgresOf = (environment: Environment): PostgresAddress | undefined =>
@@ -153,7 +150,7 @@ export function checkPostgresSettings(settings: Settings): void {
 
 /** @param content of the version that `DATABASE_URL_SECRET` names @throws INVALID_SETTINGS */
 export function urlInSecret(content: string): string {
-  const url = trimAndUnquote(content);
+  const { DATABASE_URL: url = '' } = readEnvironment({ DATABASE_URL: content });
   const fault = urlFault(url);
   if (fault) throw invalid(`the content of DATABASE_URL_SECRET ${fault}`);
   return url;

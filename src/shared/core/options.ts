@@ -31,14 +31,6 @@ export const storeTimeout = (env: string) => ({
 });
 
 /**
- * Strips surrounding whitespace and one pair of quotes, as added by `echo`, editors or env files.
- */
-export function trimAndUnquote(text = ''): string {
-  const trimmed = text.trim();
-  return (/^(["'])(.*)\1$/s.exec(trimmed)?.[2] ?? trimmed).trim();
-}
-
-/**
  * Resolves each option from its explicit value, then the environment, then the default.
  * @throws INVALID_SETTINGS with the option's name, value and range
  */
@@ -73,5 +65,4 @@ export function readOptions<Table extends OptionTable>(
   return values as Options<Table>;
 }
 
-const wholeNumber = (text: string): number =>
-  /^\d{1,15}$/.test(trimAndUnquote(text)) ? Number(trimAndUnquote(text)) : Number.NaN;
+const wholeNumber = (text: string): number => (/^\d{1,15}$/.test(text) ? Number(text) : Number.NaN);

@@ -98,6 +98,15 @@ describe('the output of Terraform', () => {
     ).toMatchObject({ variables, subscriptions: [] }),
   );
 
+  test('gives numbers and booleans as text, and leaves out a null', () => {
+    const value = { ...variables, PORT: 8080, DEBUG: true, DATABASE_SCHEMA: null };
+    const read = (environment: object) =>
+      parseTerraformOutput(Buffer.from(JSON.stringify({ environment: { value: environment } })));
+    const expected = { ...variables, PORT: '8080', DEBUG: 'true' };
+    expect(read(value).variables).toEqual(expected);
+    expect(read({ dedup: value }).functions?.[0]?.variables).toEqual(expected);
+  });
+
   test.each([
     [
       'password = "secret"',
@@ -105,9 +114,17 @@ describe('the output of Terraform', () => {
     ],
     ['null', /has no output/],
     [
-      JSON.stringify({ a: { value: variables }, b: { value: variables } }),
-      /several services \(a, b\)/,
+      JSON.stringify({ shop: { value: variables } }),
+      /has no output named environment .* pass `terraform output -json NAME`$/,
     ],
+    [
+      JSON.stringify({
+        terraform_version: '1.9.0',
+        outputs: { environment: { value: variables } },
+      }),
+      /^--terraform is Terraform's state or plan; pass the output of `terraform output -json`$/,
+    ],
+    [Buffer.from('{}', 'utf16le').toString(), /^--terraform cannot be read: .* save it as UTF-8$/],
   ])('%s is refused', (json, message) =>
     expect(() => parseTerraformOutput(Buffer.from(json))).toThrow(message),
   );

@@ -58,13 +58,6 @@ describe('readOptions', () => {
     expect(() => readOptions(table, {}, { X_LEASE_MS: text })).toThrow(invalid(message));
   });
 
-  test.each([' 500', '500\n', '500\r', '"500"', "'500'", ' "500 " '])(
-    'ignores white space and quotes in the environment value %j',
-    (text) => {
-      expect(readOptions(table, {}, { X_LEASE_MS: text }).leaseMs).toBe(500);
-    },
-  );
-
   test('a bad explicit value is named even where the environment holds a good one', () => {
     expect(() => readOptions(table, { leaseMs: 99 }, { X_LEASE_MS: '500' })).toThrow(
       /^leaseMs is 99;/,

@@ -6,7 +6,7 @@ import {
   explicitPostgresOf,
   publicUrlOf,
 } from '../../../src/runtime/config/decide-database.ts';
-import { readSettings } from '../../../src/runtime/config/settings.ts';
+import { readEnvironment, readSettings } from '../../../src/runtime/config/settings.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
 
 const url = 'postgres://shop:s3cret@127.0.0.1/shop';
@@ -24,7 +24,7 @@ test.each<[Environment, DatabaseFlags, DatabaseProbe | undefined, boolean]>([
     false,
   ],
 ])('%j with %j means Postgres', (environment, flags, look, isImplied) => {
-  expect(decideDatabase(environment, flags, look)).toEqual({
+  expect(decideDatabase(readEnvironment(environment), flags, look)).toEqual({
     database: 'postgres',
     address: { url, schema },
     isImplied,

@@ -2,6 +2,7 @@ import { describe, expect, test } from 'vitest';
 import {
   consumerNameWarning,
   type Deployable,
+  readEnvironment,
   readSettings,
 } from '../../../src/runtime/config/settings.ts';
 
@@ -197,13 +198,17 @@ describe('readSettings', () => {
     ['TASK_QUEUES', `${queue}, ${queue}-2`, `${queue},${queue}-2`],
     ['TARGET_TOPICS', '"one" ,\n two', 'one,two'],
   ])('%s=%j is normalized to %j', (name, given, value) => {
-    expect(readSettings('dedup', { ...dedup, [name]: given })).toMatchObject({ [name]: value });
+    expect(readSettings('dedup', readEnvironment({ ...dedup, [name]: given }))).toMatchObject({
+      [name]: value,
+    });
   });
 
   test.each(['billing ', ' billing', 'billing\n', '"billing"', 'Billing'])(
     'the consumer name %j is not normalized, since dedup keys depend on it',
     (CONSUMER) => {
-      expect(readSettings('dedup', { ...dedup, CONSUMER })).toMatchObject({ CONSUMER });
+      expect(readSettings('dedup', readEnvironment({ ...dedup, CONSUMER }))).toMatchObject({
+        CONSUMER,
+      });
     },
   );
 
