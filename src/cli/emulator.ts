@@ -22,14 +22,10 @@ type Variables = Readonly<Record<string, string>>;
  * ready.
  */
 export async function runEmulator(
-  { verb, operands, flags }: Invocation<'emulator'>,
+  { verb, flags }: Invocation<'emulator'>,
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
-  if (operands.length > 0)
-    throw new UsageError(
-      `Unexpected argument '${operands[0]}'. This command does not take positional arguments`,
-    );
   if (verb === 'env') return print(exportsOf(await variablesOf(flags), environment));
   const seed =
     flags.seed === undefined

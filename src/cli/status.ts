@@ -11,6 +11,7 @@ import type { Count } from '../shared/backends/store/inspection.ts';
 import { textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { printable } from '../shared/core/printable.ts';
+import { alignedLines } from './command-line/aligned-lines.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
@@ -193,12 +194,5 @@ function tableLines(
     ...rows.map(cellsOf),
     ...(totals ? [['total', '', ...countCells(totals)]] : []),
   ];
-  const widths = header.map((_, column) =>
-    Math.max(...table.map((cells) => cells[column]?.length ?? 0)),
-  );
-  const padded = (cell: string, column: number) =>
-    column < 2 || column === header.length - 1
-      ? cell.padEnd(widths[column] ?? 0)
-      : cell.padStart(widths[column] ?? 0);
-  return [...table.map((cells) => cells.map(padded).join('  ').trimEnd()), ...overlapLines(rows)];
+  return [...alignedLines(`ll${'r'.repeat(header.length - 3)}l`, table), ...overlapLines(rows)];
 }

@@ -22,10 +22,8 @@ export async function runSubscriptions(
   print: (line: string) => void,
 ): Promise<number> {
   const { flags, verb, operands } = invocation;
-  const [name = '', extra] = operands;
+  const [name = ''] = operands;
   if (name === '') throw new UsageError(`${verb} needs a subscription`);
-  if (extra !== undefined)
-    throw new UsageError(`unexpected argument "${extra}"; a command takes one subscription`);
   if (!subscriptionName.test(name))
     throw new UsageError(`the subscription is "${name}"; a subscription name has ${idRule}`);
   const act = actOf(invocation, name);

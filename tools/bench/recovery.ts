@@ -22,7 +22,7 @@ type Recovery = Readonly<Record<'seconds' | 'commandMib' | 'workerMib', number>>
 async function resumeAll(environment: Readonly<Record<string, string>>): Promise<number> {
   const { stdout } = await promisify(execFile)(
     process.execPath,
-    ['--import', reportMemory, command, 'fifo', 'resume', '--all'],
+    ['--import', reportMemory, command, 'streams', 'resume', '--all'],
     { env: { ...process.env, ...environment }, maxBuffer: 2 ** 30 },
   );
   return Number(stdout.trimEnd().split('\n').at(-1)) / 1024;

@@ -300,9 +300,7 @@ export function createProbes(
         if (later?.value) return decideGivenUp(place, releasing);
         if (!state.value)
           return now === 'pending' && latest.task === task && decideEnded(releasing);
-        // Send a second test task to learn the reason, but only if the service rejects tasks. A
-        // service of version 0.2.0 or earlier that accepts tasks would leave that unknown task in
-        // the queue.
+        // If the service rejects tasks, send a second test task to learn the reason.
         const refusal =
           now === 'pending' && isRefusal(httpStatusOf(state.value))
             ? await routes.askRelease(until, config.delays.release, first.queue)

@@ -31,12 +31,12 @@ const taskRoles = {
   'cloudtasks.tasks.delete': 'cloudtasks.taskDeleter',
 };
 
-/** The test request for a push URL. Every toolkit version ignores or rejects this request. */
+/** The test request for a push URL. The toolkit recognises it, and calls no handler. */
 function requestOf({ kind, subscription, url, token }: PushRoute) {
   const request = { url, ...oidcFieldsOf({ url, token }) };
-  // Use PUT, because a function of version 0.3.0 or earlier would make a POST a dead letter.
+  // A function recognises a probe by the method PUT, which Pub/Sub never uses.
   if (kind !== 'receive') return { ...request, httpMethod: 'PUT' };
-  // A push handler of version 0.3.0 reads this body as a request to run work that is due anyway.
+  // A push handler that takes this for a real request reads a wake-up, and only runs due work.
   const body = wakeBodyOf({ subscription: shortName(subscription), atMs: 0 });
   const headers = { 'Content-Type': 'application/json' };
   return { ...request, httpMethod: 'POST', headers, body: Buffer.from(body).toString('base64') };
@@ -183,9 +183,8 @@ export function createRouteProbes(
     async askRelease(until: Until, release: ReleaseTarget, queue: string) {
       const id = probeIdOf(run, { kind: 'release' });
       const name = `${queue}/tasks/${id}`;
-      // The body is harmless if the service accepts the task after all. Version 0.3.0 only runs
-      // work that is due anyway, and earlier versions see an unknown format and leave the task in
-      // the queue.
+      // The body is harmless if the service accepts the task after all: a wake-up only runs work
+      // that is due anyway.
       const body = Buffer.from(JSON.stringify({ ptkWake: 1, subscription: run, v: 2 }));
       const scheduler = runtime.tasks.schedulerFor(release);
       await create(name, () =>

@@ -1,3 +1,4 @@
+import { alignedLines } from '../command-line/aligned-lines.ts';
 import type { MonthPlan, Offer } from './decide.ts';
 import { dayMs, monthMs } from './quantities.ts';
 
@@ -21,15 +22,8 @@ function time(ms: number): string {
   return `${amount(ms / size)} ${unit}`;
 }
 
-/** @param sides the alignment of each column: `l` for left, `r` for right */
-function columns(sides: string, rows: readonly (readonly string[])[]): string[] {
-  const widths = [...sides].map((_, column) =>
-    Math.max(...rows.map((row) => row[column]?.length ?? 0)),
-  );
-  const padded = (cell: string, column: number) =>
-    cell[sides[column] === 'r' ? 'padStart' : 'padEnd'](widths[column] ?? 0);
-  return rows.map((row) => `  ${row.map(padded).join('  ')}`.trimEnd());
-}
+const columns: typeof alignedLines = (sides, rows) =>
+  alignedLines(sides, rows).map((line) => `  ${line}`);
 
 /** Formats a plan as text. @param pricesFile the value of `--prices`, if given */
 export function linesOf(plan: MonthPlan, pricesFile?: string): string[] {

@@ -180,7 +180,7 @@ function ofCursor(
   const failure = tried?.failure ?? (run && lastFailureOf(run.record));
   // Protection: a diagnosis detects a run that holds its stream.
   if (streamLeaseRemainingMs(cursor) > 0) {
-    // Earlier versions do not record when a later attempt began.
+    // A stored cursor may lack the time at which a later attempt began.
     const sinceMs =
       (started > last && (tried?.attemptAtMs ?? (attempts === 0 && tried?.sinceMs))) ||
       cursor.writtenAtMs;
@@ -560,7 +560,7 @@ function ofRun(run: Stored<DedupRecord>): Finding {
   if (state === 'running') {
     if (writtenAtMs + leaseMs <= nowMs)
       return { ...ofDeadRun(writtenAtMs + leaseMs, nowMs), attempts };
-    // Version 0.2.0 does not record when a later attempt began.
+    // A stored record may lack the time at which a later attempt began.
     const isDated = attempts <= 1 || record.startedAtMs !== undefined;
     return ofLiveRun(
       { sinceMs, attempts, failure, process: record.process },

@@ -8,8 +8,8 @@ import { unlessUnreadable } from './read-head.ts';
 export type HandledContext = DeadLetterContext & Pick<RuntimeContext, 'redis' | 'registry'>;
 
 /**
- * Whether a dead letter is still open although its message has been handled, as version 0.6.0 leaves
- * it after a replay. It changes nothing.
+ * Whether a dead letter is still open although its message has been handled, as a stored one may
+ * be after a replay. It changes nothing.
  * @throws STORE_UNAVAILABLE
  */
 export async function isOutdatedLetter(context: HandledContext, id: string): Promise<boolean> {

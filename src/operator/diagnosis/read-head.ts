@@ -122,8 +122,7 @@ async function readRecords(
   const entry = parked || !isSeen ? undefined : await queries.entryAt(place);
   const key = parked?.key ?? entry?.key;
   if (state === 'running' || state === 'hung' || state === 'retrying') {
-    // The dedup record names the process, and has the error that earlier versions do not write into
-    // the cursor.
+    // The dedup record names the process, and has the error, which a stored cursor may lack.
     const isNeeded =
       key !== undefined && (cause === 'handler-hung' || (cause === 'handler-failed' && !failure));
     const [run] = isNeeded

@@ -75,7 +75,7 @@ export const countOf = ({ rows, isMore }: LimitedRows<unknown>): Count => ({
   isMore,
 });
 
-/** A list also has the records of version 0.2.0, which no count finds. */
+/** A stored record may lack the field that a count reads, and is then only in the list. */
 export const largerOf = (counted: Count | undefined, listed: Count): Count | undefined =>
   counted && (listed.count > counted.count ? listed : counted);
 

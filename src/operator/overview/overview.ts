@@ -50,8 +50,8 @@ export type OverviewRow = Counts & {
   /** The short name of the subscription, or the consumer name if no subscription is registered. */
   readonly name: string;
   /**
-   * Topic, version, status and last heartbeat; `undefined` for a consumer that was only found in
-   * the store, as those of version 0.2.0 are.
+   * Topic, version, status and last heartbeat; `undefined` for a consumer that has stored
+   * records but no registration.
    */
   readonly registered: RegisteredSubscription | undefined;
   /**

@@ -63,7 +63,7 @@ export function objectionWithoutCursor(
       why: `consumer ${quoted(diverter.consumer)} diverted it, and has no cursor in this database; run this command with that consumer's database settings`,
       publishes: true,
     };
-  // Version 0.5.0 and earlier mark a diverted message only as forwarded.
+  // A diverted message may lack the consumer's name, and is then marked only as forwarded.
   if (!(attribute.originId in message.attributes)) return undefined;
   return {
     why: "it may have been diverted, and this database has no cursor of its stream; run this command with its consumer's database settings",
@@ -82,8 +82,8 @@ const isLikelyDiverter = ({ divertsTo, hasFailed }: StreamConsumer): boolean =>
   divertsTo ? divertsTo === 'thisTopic' : hasFailed;
 
 /**
- * For a message of version 0.5.0 or earlier, which does not name the consumer that diverted it. The
- * topic's other consumers have passed the message too, so their cursors alone prove nothing.
+ * For a message that does not name the consumer that diverted it. The topic's other consumers have
+ * passed the message too, so their cursors alone prove nothing.
  */
 export function objectionOfAnyConsumer(all: readonly StreamConsumer[]): Objection | undefined {
   const dropping = all.filter(wouldLose);

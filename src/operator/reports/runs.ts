@@ -40,7 +40,7 @@ export async function readRetrying(
 ): Promise<ReadResult & LimitedRows<Retrying> & { readonly letters: Count }> {
   const reading = beginReading(sources);
   const { queries } = reading;
-  // Only the list of all consumers has the records of version 0.2.0.
+  // A stored record may lack the indexed field, and is then only in the list of all consumers.
   const all = await queries.retryingRuns(mostRetrying);
   const listed =
     consumer !== undefined && all.isMore

@@ -51,7 +51,7 @@ const giveTime = 'pass --seek TIME, with a time just before the backup';
 function coverageOf({ retention, consumer: { history, firstUseMs }, nowMs }: SeekFacts) {
   const { retainAcked, retentionSeconds, topicRetentionSeconds = 0 } = retention;
   const keptMs = Math.max(retainAcked ? retentionSeconds : 0, topicRetentionSeconds) * 1_000;
-  // Earlier versions record no TTL, but refuse to start with a shorter TTL than this.
+  // A stored registration may lack the TTL. Its worker would not have started with a shorter one.
   const ttlMs = history?.dedupTtlMs ?? retentionSeconds * 1_000;
   if (ttlMs === 0) return 'the consumer does not deduplicate';
   if (firstUseMs === undefined) return 'the database does not show when its dedup records begin';

@@ -39,7 +39,7 @@ async function evidenceOf(
   subscription: string,
   { consumer, history, lastSeenAtMs, keys }: RegisteredSubscription,
 ): Promise<ConsumerEvidence> {
-  // Earlier versions do not record whether the consumer deduplicates.
+  // A stored registration may lack `history`, which says whether the consumer deduplicates.
   if (!history && keys === 'database') {
     const withRecords = await (await parts.store()).inspect.begin().recordConsumers(maxConsumers);
     if (!withRecords.includes(consumer)) return { history, lastSeenAtMs, firstUseMs: undefined };

@@ -15,7 +15,6 @@ import {
 } from '../../shared/fifo/directives/decide.ts';
 import { changeDirective } from '../../shared/fifo/directives/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
-import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { registrationsOf } from '../names/decide-consumers.ts';
 import { maxListed, refuseEmptyDatabase, unknownNameText } from '../names/known-names.ts';
 import { functionKindOf, kindOfName } from './decide-function.ts';
@@ -27,8 +26,8 @@ import { wakeSubscription } from './wake-subscription.ts';
 
 export type PauseChange = SubscriptionChange & {
   /**
-   * Which workers the pause stops. `unconfirmed`: a worker ignores pauses, or the subscription is
-   * named like a function that does. `later`: no worker has registered yet.
+   * Which workers the pause stops. `unconfirmed`: the subscription is named like a function that
+   * ignores pauses. `later`: no worker has registered yet.
    */
   readonly reach: 'all' | 'unconfirmed' | 'later';
 };
@@ -47,9 +46,6 @@ const clockMarginMs = 5_000;
 /** Longer than any postponement of a stream that waits for a missing message. */
 const postponedMs = 3_600_000;
 const streamsAtOnce = 50;
-
-const ignoresCommands = ({ activity, status }: RegisteredSubscription): boolean =>
-  !activity && status !== 'down';
 
 /** The commands for a whole subscription, used by `connect`, the CLI and the console. */
 export function createSubscriptionCommands(
@@ -84,17 +80,10 @@ export function createSubscriptionCommands(
         `no worker of ${name} has registered in this database, and only workers that use this database follow the command; check the database with pubsub-toolkit status (${unknownNameText({ kind: 'subscription', name, known })})`,
       );
     }
-    for (const worker of registered) {
-      const { version, name: told } = worker;
-      if (ignoresCommands(worker))
-        warnings.push(
-          `a worker of ${name} runs version ${version}, which ignores the command; upgrade it`,
-        );
-      if (told === '')
-        warnings.push(
-          `the function of ${name} does not know its subscription, so it only rejects pushes during a pause, which a dead-letter policy counts, and skips no lost message; set SUBSCRIPTION`,
-        );
-    }
+    if (registered.some((worker) => worker.name === ''))
+      warnings.push(
+        `the function of ${name} does not know its subscription, so it only rejects pushes during a pause, which a dead-letter policy counts, and skips no lost message; set SUBSCRIPTION`,
+      );
     const consumedName = async (): Promise<string> => {
       const named = registered.filter((one) => one.name === name);
       const names = [
@@ -112,7 +101,7 @@ export function createSubscriptionCommands(
         );
     }
     const pubsubName = async () => (given === name ? consumedName() : given);
-    return { name, consumers, warnings, pubsubName, registry, registered };
+    return { name, consumers, warnings, pubsubName, registry };
   };
 
   const storeNowMs = async (): Promise<number> => {
@@ -180,14 +169,13 @@ export function createSubscriptionCommands(
     /** @throws NOT_FOUND, INVALID_SETTINGS, STORE_UNAVAILABLE */
     async pause(subscription: string): Promise<PauseChange> {
       const [found, nowMs] = await Promise.all([find(subscription), storeNowMs()]);
-      const { name, consumers, warnings, registry, registered } = found;
+      const { name, consumers, warnings, registry } = found;
       const push = consumers.length === 0 ? await resources.pushConfig(subscription) : undefined;
       const refusal =
         push && pauseRefusalOf(functionKindOf(name, push.token?.account ?? '', registry));
       if (refusal) throw invalid(`${name} cannot be paused: ${refusal}`);
       const mayRefuse = push !== undefined && pauseRefusalOf(kindOfName(name)) !== undefined;
-      const isUnconfirmed = mayRefuse || registered.some(ignoresCommands);
-      const reach = isUnconfirmed ? 'unconfirmed' : consumers.length > 0 ? 'all' : 'later';
+      const reach = mayRefuse ? 'unconfirmed' : consumers.length > 0 ? 'all' : 'later';
       const isChanged = await change(name, (directive) => paused(directive, Math.floor(nowMs)));
       if (isChanged) log.info({ subscription: name }, 'subscription paused by an operator');
       return { subscription: name, isChanged, warnings, reach };

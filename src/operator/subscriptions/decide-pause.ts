@@ -36,9 +36,8 @@ export function decidePause(
 ): PauseVerdict | undefined {
   const pause = pauseOf(registered);
   if (!pause) return undefined;
-  const { activity, status, version } = registered;
   const keptMs = retentionMs ?? defaultRetentionMs;
-  const stoppedAtMs = pause.sinceMs ?? activity?.lastHandledAtMs;
+  const stoppedAtMs = pause.sinceMs ?? registered.activity?.lastHandledAtMs;
   const isUrgent = stoppedAtMs !== undefined && nowMs - stoppedAtMs >= keptMs / 2;
   const assumed = retentionMs === undefined ? ', if it has the default retention of 7 days' : '';
   const expiry =
@@ -59,13 +58,6 @@ export function decidePause(
       ],
     };
   const paused = `it has been paused since ${formatInstant(pause.sinceMs)}`;
-  if (activity === undefined && status !== 'down')
-    return {
-      ...pause,
-      level: 'error',
-      summary: `${paused}, but a worker of version ${version || 'unknown'} ignores the pause and keeps handling messages`,
-      advice: ['Upgrade or stop that worker, or resume the subscription.'],
-    };
   return {
     ...pause,
     level,

@@ -20,7 +20,7 @@ const shownForMs = 86_400_000;
 export const cancelReplayWords = (subscription: string): string =>
   `subscriptions replay ${quoted(subscription)} --cancel`;
 
-/** Version 0.4.0 never removes a replay, and reports no progress. */
+/** A stored replay may lack `hasMessages`. No worker reports on such a replay, or removes it. */
 const isLeftOver = ({ hasMessages, progressMs, atMs }: Replay, nowMs: number): boolean =>
   hasMessages === undefined && nowMs - (progressMs ?? atMs) >= shownForMs;
 

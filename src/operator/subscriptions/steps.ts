@@ -1,5 +1,4 @@
 import type { Directive } from '../../shared/fifo/directives/decide.ts';
-import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 
 /** `warnings` name the workers that cannot follow the command, and the fix. */
 export type SubscriptionChange = {
@@ -20,7 +19,6 @@ export type SubscriptionSteps = {
     readonly name: string;
     readonly consumers: readonly string[];
     readonly warnings: string[];
-    readonly registered: readonly Pick<RegisteredSubscription, 'history'>[];
     pubsubName(): Promise<string>;
   }>;
   storeNowMs(): Promise<number>;

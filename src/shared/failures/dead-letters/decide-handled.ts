@@ -72,7 +72,7 @@ export function isRecordedAsHandled({ letter, message, content, run }: LaterRuns
   return isOfReplaced || isSameContent(run.record, content);
 }
 
-/** Version 0.6.0 records a replayed message of a compact stream only in the cursor. */
+/** A replayed message of a compact stream may lack a dedup record, and show only in the cursor. */
 function isHandledInCompactReplay({ letter, cursor, round }: LaterRuns): boolean {
   if (!cursor?.replay || cursor.epoch !== letter.epoch || cursor.round <= round) return false;
   const { replay, unrecorded = 0, recent } = cursor;

@@ -56,7 +56,7 @@ export const hasCause = (letter: Caused, cause: string | undefined): boolean =>
 /** The ids of a key and of its causes share these digits, so that a search can skip other keys. */
 export const sharedIdDigits = 2;
 
-/** What the command line calls a group. The id of a key without a cause is that of version 0.3.0. */
+/** What the command line calls a group. A key without a cause adds nothing for it to the id. */
 export function shortIdOf({ cause, ...group }: CauseKey): string {
   const ofKey = hash(encodeGroup(group));
   const id = cause === undefined ? ofKey : ofKey.slice(0, sharedIdDigits) + hash(ofKey + cause);
