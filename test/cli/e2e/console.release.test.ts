@@ -67,7 +67,11 @@ test('the overview shows the project, its problems and working links to the othe
   const ptk = await connect({ projectId, emulator, log: silentLog, ...databaseOptions(projectId) });
   onTestFinished(() => ptk.close());
   const refused = () => Promise.reject(new RangeError('the card 4242 is refused'));
-  await ptk.subscribe('billing', refused, { topic: 'orders', fifo: { maxAttempts: 1, holdMs: 0 } });
+  await ptk.subscribe('billing', refused, {
+    topic: 'orders',
+    retry: { attempts: 1 },
+    fifo: { holdMs: 0 },
+  });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
   await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
 

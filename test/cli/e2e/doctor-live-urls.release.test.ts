@@ -151,8 +151,6 @@ describe('a probe of a push URL calls no handler, and leaves nothing:', () => {
       path: '/missing',
       finds: [/^push URLs: .*returns 404.*--push-endpoint=URL/],
     },
-    // `doctor` reports this only if the receiver has registered a version after 0.3.0, because an
-    // older receiver might really ack such a request.
     'a route that acks everything': { path: '/acks', finds: [/^push URLs: .*acked without being/] },
     'the work route': { path: '/work', finds: [/^push URLs: .*another handler/] },
   };

@@ -55,10 +55,10 @@ async function running(...args: string[]) {
 const ask = async (address: string, path: string, method = 'GET', body?: string) =>
   (await fetch(`http://${address}${path}`, { method, ...(body !== undefined && { body }) })).text();
 
-describe('pubsub-toolkit emulator: bad input ends with one sentence and exit code 1', () => {
+describe('pubsub-toolkit emulator: bad input ends with one sentence and exit code 2', () => {
   const refused = async (...args: string[]) => {
     const { code, stdout, stderr } = await emulatorCommand(...anyPorts, ...args).ended;
-    expect({ code, stdout }).toEqual({ code: 1, stdout: '' });
+    expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
     expect(stderr.trim().split('\n')).toHaveLength(1);
     return stderr.trim();
   };
@@ -221,7 +221,7 @@ describe('pubsub-toolkit emulator env', () => {
 
   test('fails for a data folder that no emulator has used', async () => {
     const { code, stderr } = await emulatorCommand('env', '--data-dir', folder).ended;
-    expect(code).toBe(1);
+    expect(code).toBe(2);
     expect(stderr).toBe(
       `pubsub-toolkit emulator: no emulator has used the data folder ${folder}\n`,
     );

@@ -42,5 +42,5 @@ test('emulator env --production rejects the data folder of an emulator in anothe
   writeFileSync(join(folder, 'env.json'), '{}');
   const args = ['emulator', 'env', '--production', '--data-dir', folder];
   const [code, , stderr] = await runCommand(args, {});
-  expect([code, stderr]).toEqual([1, expect.stringContaining('restart it with --production')]);
+  expect([code, stderr]).toEqual([2, expect.stringContaining('restart it with --production')]);
 });

@@ -55,7 +55,7 @@ test('the built command serves the accounts of a file, has the shipped indexes, 
 test('--print-permissions is refused without --strict', async () => {
   const [code, , stderr] = await runCommand(['emulator', ...anyPorts, '--print-permissions'], {});
   expect([code, stderr]).toEqual([
-    1,
+    2,
     expect.stringContaining('--print-permissions needs --strict'),
   ]);
 });

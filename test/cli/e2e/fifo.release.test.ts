@@ -42,16 +42,20 @@ const environment = {
   ...databaseEnvironment(projectId),
 };
 
-/** Runs `fifo` in this process, which is faster. Returns the exit code and the output. */
+/** Runs `streams` in this process, which is faster. Returns the exit code and the output. */
 async function runFifoWith(
   variables: object,
   args: readonly string[],
 ): Promise<readonly [number, string]> {
   const lines: string[] = [];
   const print = (line: string) => void lines.push(line);
-  return runCli(['fifo', ...args], { ...emulator.env, ...environment, ...variables }, print).then(
+  return runCli(
+    ['streams', ...args],
+    { ...emulator.env, ...environment, ...variables },
+    print,
+  ).then(
     (code) => [code, lines.join('\n')],
-    (error: unknown) => [1, textOf(error)],
+    (error: unknown) => [2, textOf(error)],
   );
 }
 
@@ -81,7 +85,7 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
   for (const seq of [1, 2, 3])
     await fifo(testMessage({ messageId: `m${seq}`, attributes: numbered(seq) }), context());
 
-  const [found, listed, errors] = await runCommand(['fifo', 'blocked', '--json'], {
+  const [found, listed, errors] = await runCommand(['streams', 'blocked', '--json'], {
     ...emulator.env,
     ...environment,
   });
@@ -148,7 +152,7 @@ test('blocked lists a stream whose next number has been missing for FIFO_GAP_TIM
   const listed = async (FIFO_GAP_TIMEOUT_MS: string) => {
     const lines: string[] = [];
     await runCli(
-      ['fifo', 'blocked'],
+      ['streams', 'blocked'],
       { ...emulator.env, ...environment, CONSUMER: 'gaps', FIFO_GAP_TIMEOUT_MS },
       (line) => lines.push(line),
     );
@@ -181,6 +185,13 @@ describe('without a consumer', () => {
       deadLetters: keptDeadLetters(),
       options: { maxAttempts },
     })(() => Promise.reject(new Error('down')));
+  const register = (consumer: string, name: string) => {
+    const subscription = { consumer, name, topic: '', delivery: 'pull', policyTopic: '' };
+    const service = { program: 'connect', project: projectId, queues: [], deadLetterTopic: '' };
+    return opened.plant([
+      [`ptk-services/${name}`, { v: 1, rev: 1, runId: '', service, subscription }],
+    ]);
+  };
   const unnamed = (...args: string[]) => runFifoWith({ CONSUMER: '' }, args);
 
   test('blocked lists all consumers, one safe line for each stream, and another verb names the candidates', async () => {
@@ -192,7 +203,7 @@ describe('without a consumer', () => {
       ),
     );
     expect(await unnamed('resume', text)).toEqual([
-      1,
+      2,
       expect.stringMatching(/"one", "two".*--consumer/),
     ]);
     for (const json of [[], ['--json']]) {
@@ -239,18 +250,33 @@ describe('without a consumer', () => {
     }
   });
 
-  test('skip refuses a message that is retrying; with a consumer, as in older scripts, it warns', async () => {
-    await failing('three', 10)(numbered('retrying', 1), context()).catch(() => {});
-    const skip = ['skip', 'retrying', '--number', '1'];
-    expect(await unnamed(...skip)).toEqual([
-      1,
-      expect.stringMatching(/^refused: .*is being retried.*later messages run without it.*--force/),
-    ]);
-    expect(await unnamed(...skip, '--consumer', 'three')).toEqual([
-      0,
-      expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s),
-    ]);
-  });
+  test.each([
+    ['is not named', 'unnamed', [], false],
+    ['is named by --consumer', 'flagged', ['--consumer', 'flagged'], false],
+    ['is named by --subscription', 'reader', ['--subscription', 'of-reader'], false],
+    ['is named by CONSUMER', 'variable', [], true],
+  ])(
+    'skip of a message that is retrying needs --force, if the consumer %s',
+    async (_, consumer, flags, isInVariable) => {
+      const stream = `retrying-${consumer}`;
+      await register(consumer, `of-${consumer}`);
+      await failing(consumer, 10)(numbered(stream, 1), context()).catch(() => {});
+      const variables = { CONSUMER: isInVariable ? consumer : '' };
+      const skip = ['skip', stream, '--number', '1', ...flags];
+      expect(await runFifoWith(variables, skip)).toEqual([
+        1,
+        expect.stringMatching(
+          /^refused: .*is being retried.*later messages run without it.*--force/,
+        ),
+      ]);
+      const cursor = await opened.store.cursors.get(cursorKeyOf(consumer, stream));
+      expect(cursor?.record.last).toBe(0);
+      expect(await runFifoWith(variables, [...skip, '--force'])).toEqual([
+        0,
+        expect.stringMatching(/^warning: .*later messages run without it.*1 skipped/s),
+      ]);
+    },
+  );
 
   test('skip warns if a replay is still rewinding the stream, beside its own warning', async () => {
     await failing('six', 10)(numbered('rewound', 1), context()).catch(() => {});
@@ -260,7 +286,7 @@ describe('without a consumer', () => {
     const rewind = { epoch: 100, round: 0, last: 2, skipped: [] };
     const rewound = { ...record, rev: record.rev + 1, replay, rewind };
     await opened.store.cursors.put(key, rewound, version, 'forever');
-    expect(await unnamed('skip', 'rewound', '--number', '1', '--consumer', 'six')).toEqual([
+    expect(await unnamed('skip', 'rewound', '--number', '1', '--force')).toEqual([
       0,
       expect.stringMatching(
         /^warning: .*later messages run without it.*\. Also, a replay was still rewinding stream rewound.*repeat the replay/,
@@ -326,8 +352,14 @@ test.each([
   [['skip', 's', '--number', '007'], '--number is "007"; it must be a whole number from 1'],
   [['replay', 's', '--from', '1e3'], '--from is "1e3"; it must be a whole number from 1'],
   [['reset', 's', '--to', '-1'], "'--to' argument is ambiguous"],
-  [['resume', 's', 't'], 'unexpected argument "t"; a command takes one stream'],
-  [['resume', 's'], 'refused: stream s has no cursor for consumer c'],
-])('%j is refused with one sentence', async (args, sentence) => {
-  expect(await told(...args)).toEqual([1, expect.stringContaining(sentence)]);
+  [['resume', 's', 't'], "too many arguments for 'resume'"],
+])('%j is a usage error of one sentence', async (args, sentence) => {
+  expect(await told(...args)).toEqual([2, expect.stringContaining(sentence)]);
+});
+
+test('resume of a stream without a cursor is refused', async () => {
+  expect(await told('resume', 's')).toEqual([
+    1,
+    expect.stringContaining('refused: stream s has no cursor for consumer c'),
+  ]);
 });

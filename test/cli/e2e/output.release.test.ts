@@ -30,17 +30,18 @@ async function command(
   );
 }
 
-test('with --json, every failure is one line on stdout, with its usual exit code', async () => {
+test('with --json, every failure is one line on stdout, with exit code 2', async () => {
   const failures = [
-    ['emulator --json --time never', 1, 'USAGE', '--time is "never"'],
-    ['emulator --json --tpoic x', 1, 'USAGE', "unknown option '--tpoic'"],
-    ['redrive --json', 1, 'USAGE', '--as is missing'],
-    ['fifo --json', 1, 'USAGE', 'a subcommand is required: one of blocked, status'],
-    ['fifo status s --json', 1, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
-    ['delay status --json', 1, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
-    ['relay --once --json', 1, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
-    ['doctor --json', 2, 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
-    ['emulater --json', 2, 'USAGE', "unknown command 'emulater'; did you mean emulator?"],
+    ['emulator --json --time never', 'USAGE', '--time is "never"'],
+    ['emulator --json --tpoic x', 'USAGE', "unknown option '--tpoic'"],
+    ['redrive --json', 'USAGE', '--as is missing'],
+    ['streams --json', 'USAGE', 'a subcommand is required: one of blocked, status'],
+    ['streams status s --json', 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
+    ['fifo status s --json', 'USAGE', 'fifo was removed; use streams'],
+    ['delay status --json', 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
+    ['relay --once --json', 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
+    ['doctor --json', 'INVALID_SETTINGS', 'GOOGLE_CLOUD_PROJECT is not set'],
+    ['emulater --json', 'USAGE', "unknown command 'emulater'; did you mean emulator?"],
   ] as const;
   const told = await Promise.all(failures.map(([line]) => command(line)));
   const seen = told.map(([code, stdout, stderr]) => [
@@ -50,8 +51,8 @@ test('with --json, every failure is one line on stdout, with its usual exit code
     JSON.parse(stdout),
   ]);
   expect(seen).toEqual(
-    failures.map(([, exit, code, message]) => [
-      exit,
+    failures.map(([, code, message]) => [
+      2,
       '',
       2,
       { error: { code, message: expect.stringContaining(message) } },
@@ -62,15 +63,15 @@ test('with --json, every failure is one line on stdout, with its usual exit code
 test('a misspelled command or option prints one sentence with a suggestion', async () => {
   expect(
     await Promise.all(
-      ['redrive --subscripton s', 'fifo skipp s', 'doctor --jsn'].map((line) => command(line)),
+      ['redrive --subscripton s', 'streams skipp s', 'doctor --jsn'].map((line) => command(line)),
     ),
   ).toEqual([
     [
-      1,
+      2,
       '',
       "pubsub-toolkit redrive: unknown option '--subscripton'; did you mean --subscription?\n",
     ],
-    [1, '', "pubsub-toolkit fifo: unknown command 'skipp'; did you mean skip?\n"],
+    [2, '', "pubsub-toolkit streams: unknown command 'skipp'; did you mean skip?\n"],
     [2, '', "pubsub-toolkit doctor: unknown option '--jsn'; did you mean --json?\n"],
   ]);
 });
@@ -79,9 +80,9 @@ test('help, version and completion need no setting', async () => {
   const { version } = JSON.parse(readFileSync(`${root}package.json`, 'utf8'));
   const lines = [
     '--version',
-    'fifo skip --help',
+    'streams skip --help',
     'completion zsh',
-    'complete -- fifo re',
+    'complete -- streams re',
     'completion tcsh',
   ];
   const [told, help, script, words, unknown] = await Promise.all(

@@ -6,7 +6,7 @@
 import { Firestore } from '@google-cloud/firestore';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
-import { commands, definitionOf, shownNameOf } from '../../../src/cli/command-line/definitions.ts';
+import { commands, definitionOf } from '../../../src/cli/command-line/definitions.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../src/console/console.ts';
@@ -290,7 +290,7 @@ const others = [
     'streams blocked',
     'streams status',
   ],
-  ...['delay status', 'delay list', 'delay get', 'delay plan'],
+  ...['delay status', 'delay list', 'delay get'],
 ];
 
 const interrupted = useInterruptions();
@@ -345,7 +345,7 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
       if (message.text() === 'blocked') throw new Error('down');
       return message.text() === 'dead' ? deadLetter('invalid') : undefined;
     },
-    { fifo: { maxAttempts: 1 } },
+    { retry: { attempts: 1 } },
   );
   await ptk.publish('billing', [
     { key: 'dead', text: 'dead' },
@@ -456,12 +456,10 @@ async function withCause(line: string, run: (line: string) => Promise<string>): 
 }
 
 test('every command has a row, or is listed as changing no records', () => {
-  const names = Object.keys(commands)
-    .map(shownNameOf)
-    .flatMap((name) => {
-      const { verbs, needsVerb } = definitionOf(name) ?? {};
-      return needsVerb ? Object.keys(verbs ?? {}).map((verb) => `${name} ${verb}`) : name;
-    });
+  const names = Object.keys(commands).flatMap((name) => {
+    const { verbs, needsVerb } = definitionOf(name) ?? {};
+    return needsVerb ? Object.keys(verbs ?? {}).map((verb) => `${name} ${verb}`) : name;
+  });
   const withoutRow = names.filter(
     (name) => !rows.some(({ line }) => `${line} `.startsWith(`${name} `)),
   );

@@ -16,18 +16,11 @@ import { invocationOf } from '../../support/data/invocation.ts';
 const project = { GOOGLE_CLOUD_PROJECT: 'p' };
 const queue = 'projects/p/locations/l/queues/q';
 
-/** Runs the `delay` command, and returns its exit code and output lines. */
-async function run(...args: string[]): Promise<[number, ...string[]]> {
-  const lines: string[] = [];
-  const code = await runCli(['delay', ...args], {}, (line: string) => void lines.push(line));
-  return [code, ...lines];
-}
-
 describe('pubsub-toolkit delay, before any network call', () => {
   test.each<[string[], string]>([
-    [[], 'a subcommand is required: one of status, repair, list, get, cancel, reschedule, plan'],
+    [[], 'a subcommand is required: one of status, repair, list, get, cancel, reschedule; see'],
     [['toString'], "unknown command 'toString'"],
-    [['status', 'order-17'], 'unexpected argument "order-17"; status takes none'],
+    [['status', 'order-17'], "too many arguments for 'status'"],
     [['status', '--hours', '0'], '--hours is "0"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '169'], '--hours is "169"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '1.5'], '--hours is "1.5"; it must be'],
@@ -36,24 +29,15 @@ describe('pubsub-toolkit delay, before any network call', () => {
     [['repair', '--state', 'fired'], "unknown option '--state'"],
     [['repair', '--force'], "unknown option '--force'"],
     [['cancel', 'a', '--generation', '0'], '--generation is "0"; it must be a whole number from 1'],
-    [['plan'], 'plan needs --rate, in messages a second'],
-    [['plan', '--rate', 'many'], '--rate is "many"; it must be a whole number from 1 to 1000000'],
-    [['plan', '--rate', '0'], '--rate is "0"; it must be'],
-    [['plan', '--rate', '1000001'], '--rate is "1000001"; it must be'],
-    [['plan', '--rate', '1e3'], '--rate is "1e3"; it must be'],
-    [
-      ['plan', '--rate', '500', '--queues', '10001'],
-      '--queues is "10001"; it must be a whole number from 1 to 10000',
-    ],
     [['get'], "missing required argument 'id'"],
     [['get', ''], 'the delay id must be a non-empty'],
     [['get', 'x'.repeat(1_025)], 'the delay id takes 1025 bytes; at most 1024 are allowed'],
-    [['cancel', 'a', 'b'], 'unexpected argument "b"; cancel takes one delay id'],
+    [['cancel', 'a', 'b'], "too many arguments for 'cancel'"],
     [
       ['list', '--state', 'done'],
       '--state is "done"; it must be one of pending, releasing, fired, cancelled',
     ],
-    [['list', 'a'], 'unexpected argument "a"; list takes none'],
+    [['list', 'a'], "too many arguments for 'list'"],
     [['reschedule', 'a'], 'reschedule needs --at'],
     [
       ['reschedule', 'a', '--at', 'tomorrow'],
@@ -86,43 +70,17 @@ describe('pubsub-toolkit delay, before any network call', () => {
     expect(delayCommandOf(invocationOf('delay', ['status', '--hours', '168']))).toEqual({
       verb: 'status',
       hours: 168,
-      json: false,
     });
     expect(delayCommandOf(invocationOf('delay', ['status', '--json']))).toEqual({
       verb: 'status',
       hours: 24,
-      json: true,
     });
-    const most = { verb: 'plan', perSecond: 1_000_000, queues: 10_000, json: false };
-    expect(
-      delayCommandOf(invocationOf('delay', ['plan', '--rate', '1000000', '--queues', '10000'])),
-    ).toEqual(most);
     const at = '2020-01-01T00:00:00Z';
     expect(delayCommandOf(invocationOf('delay', ['reschedule', '--at', at, '--', '-17']))).toEqual({
       verb: 'reschedule',
       id: '-17',
       at,
-      json: false,
     });
-  });
-
-  test('plan needs no settings, and prints the queues required for a rate', async () => {
-    expect(await run('plan', '--rate', '2000')).toEqual([
-      0,
-      '2000 messages a second need 5 queues',
-      'with 5, each dispatches 400 a second (limit 500): enough',
-      'one more queue takes 16.67 % of new messages and moves no pending one; add it to the release service before the delay function',
-      'App Engine: 172800000 requests a day, none with DELAY_MODE=handler-less; a delay of more than 18 days adds one for each 18 days',
-    ]);
-    expect(await run('plan', '--rate', '1')).toContain('1 messages a second need 1 queue');
-    expect(await run('--rate', '2000', 'plan', '--queues', '4')).toEqual(
-      expect.arrayContaining([1, 'with 4, each dispatches 500 a second (limit 500): too few']),
-    );
-    const [code, line = ''] = await run('plan', '--rate', '2000', '--queues', '6', '--json');
-    expect([code, JSON.parse(line)]).toMatchObject([
-      0,
-      { delay: { needed: 5, queues: 6, isEnough: true } },
-    ]);
   });
 });
 

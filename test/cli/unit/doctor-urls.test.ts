@@ -27,7 +27,6 @@ const route: PushRoute = {
   url: `${origin}/pubsub?key=secret`,
   token,
   isUnwrapped: false,
-  knowsProbes: true,
   isScheduled: true,
 };
 
@@ -40,8 +39,8 @@ const linesOf = ({ findings = [], notChecked = [], checked = [] }: CheckResult) 
 
 describe('the service behind a push URL', () => {
   const push = { endpoint: origin, ...token, dropsAttributes: false };
-  const registration = (program: string, version = '0.3.0', delivery = 'push') =>
-    ({ name: 'a-fifo', delivery, version, service: { program } }) as RegisteredSubscription;
+  const registration = (program: string, delivery = 'push') =>
+    ({ name: 'a-fifo', delivery, service: { program } }) as RegisteredSubscription;
   const of = (registered: RegisteredSubscription[], more = {}) =>
     routeOf({ name: 'a-fifo', push: { ...push, ...more }, registered, hasRelease: true });
 
@@ -49,18 +48,14 @@ describe('the service behind a push URL', () => {
     const ofModule = { account: 'a-fifo-invoker@p.iam.gserviceaccount.com' };
     expect([
       of([registration('connect')], ofModule),
-      of([registration('dedup', '0.10.0')]),
+      of([registration('dedup')]),
       of([], ofModule),
-    ]).toMatchObject([
-      { kind: 'receive', knowsProbes: false },
-      { kind: 'dedup', knowsProbes: true },
-      { kind: 'fifo', knowsProbes: false },
-    ]);
+    ]).toMatchObject([{ kind: 'receive' }, { kind: 'dedup' }, { kind: 'fifo' }]);
   });
 
   test('is not probed if unidentified or behind Eventarc', () => {
     expect(of([])).toMatch(/no receiver/);
-    expect(of([registration('connect', '0.3.0', 'pull')])).toMatch(/no receiver/);
+    expect(of([registration('connect', 'pull')])).toMatch(/no receiver/);
     expect(
       of([registration('connect')], { endpoint: `${origin}?__GCP_CloudEventsMode=x` }),
     ).toMatch(/Eventarc/);
@@ -75,16 +70,15 @@ test.each<[Partial<PushRoute>, ProbeResult, RegExp]>([
   [{}, 'waiting', /^not checked: .*--timeout 300/],
   [{}, answered(418), /^ok: /],
   [{}, 'completed', /^failed: .*acked without being handled/],
-  [{ knowsProbes: false }, 'completed', /^not checked: .*up to 0\.3\.0/],
-  [{ knowsProbes: false, kind: 'dedup' }, 'completed', /^failed: /],
-  [{ knowsProbes: false, kind: 'dedup' }, answered(405), /^not checked: .*up to 0\.3\.0/],
-  [{ knowsProbes: false }, answered(405), /^failed: .*no such route/],
+  [{ kind: 'dedup' }, 'completed', /^failed: .*is not the dedup function/],
+  [{ kind: 'dedup' }, answered(405), /^failed: .*no such route/],
+  [{}, answered(405), /^failed: .*no such route/],
   [
     {},
     answered(401),
     /audience.* gcloud run services add-iam-policy-binding shop --region=europe-west1 /,
   ],
-  [{ knowsProbes: false }, answered(403), /A receiver of 0\.3\.0 answers the same/],
+  [{}, answered(403), /^failed: .*add-iam-policy-binding shop /],
   [{}, answered(503), /^failed: .*returns 503.*service_name="shop"/],
   [{}, failedWith('connection refused'), /^failed: .*cannot be reached \(connection refused\)/],
 ])('the probe of %j with the result %j gives %s, and no secret', (given, result, line) => {

@@ -14,10 +14,8 @@ test.each([
   ['resume --cause=', 'the id of a cause'],
   ['skip --all --cause timeout', 'the id of a cause'],
   ['skip --all --number 2', '--number is for one stream'],
-  ['reset s --to 3 --dry-run', 'reset does not take --dry-run'],
-  ['replay s --all --from 1', 'replay does not take --all'],
-])('fifo %s is rejected', (line, why) => {
-  const call = parseCommandLine(['fifo', ...line.split(' ')], () => {}) as Invocation<'fifo'>;
+])('streams %s is rejected', (line, why) => {
+  const call = parseCommandLine(['streams', ...line.split(' ')], () => {}) as Invocation<'streams'>;
   expect(() => bulkVerbOf(call)).toThrow(why);
 });
 

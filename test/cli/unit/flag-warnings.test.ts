@@ -7,16 +7,12 @@ async function run(line: string) {
   const runner = async (_: unknown, { print }: { print(line: string): void }) => print('{"ran":1}');
   const code = await runCli(line.split(' '), {}, (text) => printed.push(text), {
     note: (text) => notes.push(text),
-    overrides: { fifo: runner, 'dead-letters': runner, doctor: runner },
+    overrides: { streams: runner, 'dead-letters': runner, doctor: runner },
   });
   return { code, printed, notes };
 }
 
 test.each([
-  ['streams reset s --from 5', '--from has no effect here: reset continues after'],
-  ['streams replay s --from 4 --to 6', '--to has no effect here: replay handles'],
-  ['fifo skip s --number 3 --to 6', '--to has no effect here: skip passes only'],
-  ['streams resume s --number 5', '--number has no effect here: resume continues'],
   ['streams resume --all --consumer=', '--consumer is empty'],
   ['dead-letters retry --key a --key=b', '--key is given more than once'],
 ])('%s runs, with a warning', async (line, text) => {
@@ -28,16 +24,15 @@ test.each([
 });
 
 test('with --json, the warning is a member of the result', async () => {
-  const { printed, notes } = await run('streams reset s --number 5 --json');
+  const { printed, notes } = await run('streams skip s --number 5 --number 6 --json');
   expect(printed.map((line) => JSON.parse(line))).toEqual([
-    { ran: 1, warnings: [expect.stringContaining('--number has no effect')] },
+    { ran: 1, warnings: [expect.stringContaining('--number is given more than once')] },
   ]);
   expect(notes).toEqual([]);
 });
 
 test.each([
   'streams reset s --to 5 --epoch 2',
-  'streams status s --to 5',
   'dead-letters list --key a --key a --limit 1 --limit 2',
   'doctor --subscription a --subscription b',
 ])('%s gets no warning', async (line) => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { commands, shownNameOf } from '../../../src/cli/command-line/definitions.ts';
+import { commands } from '../../../src/cli/command-line/definitions.ts';
 import { parseCommandLine } from '../../../src/cli/parser.ts';
 
 function helpOf(...words: string[]): string {
@@ -8,19 +8,16 @@ function helpOf(...words: string[]): string {
   return lines.join('\n');
 }
 
-test('help groups the commands by task, and omits only demo, redrive and delay plan', () => {
+test('help groups the commands by task, and omits only demo and redrive', () => {
   const help = helpOf();
-  const names = Object.keys(commands).map(shownNameOf);
+  const names = Object.keys(commands);
   expect(help).toContain('Control delivery:\n  streams ');
   expect(names.filter((name) => !help.includes(`\n  ${name} `))).toEqual(['demo', 'redrive']);
-  expect(helpOf('delay')).not.toContain('\n  plan ');
 });
 
-test.each(['streams', 'fifo'])('%s runs the stream commands, and names itself in help', (word) => {
-  expect(parseCommandLine([word, '--subscription', 'crm', 'status', 's'], () => {})).toMatchObject({
-    name: 'fifo',
-    verb: 'status',
-    flags: { subscription: 'crm' },
-  });
-  expect(helpOf(word, 'skip')).toContain(`Usage: pubsub-toolkit ${word} skip`);
+test('the help of a subcommand of streams lists only its own flags', () => {
+  const help = helpOf('streams', 'skip');
+  expect(help).toContain('Usage: pubsub-toolkit streams skip');
+  expect(help).toContain('--number <N>');
+  expect(help).not.toContain('--to <N>');
 });

@@ -86,14 +86,14 @@ describe('flags', () => {
     ['--order=no --delay 0', {}],
     ['--order YES --store Two_Tier', { order: 'outbox', store: 'two-tier' }],
     ['--streams 5 --queues 2', { order: 'outbox', delay: 'ledger' }],
-    ['--order direct', { via: 'functions', order: 'direct' }],
     ['--delay handler-less', { via: 'functions', delay: 'handler-less' }],
   ])('%s selects the matching setup', (line, way) => {
     expect(need(...line.split(' ')).way).toEqual({ via: 'connect', store: 'firestore', ...way });
   });
 
   test.each([
-    ['--order direct --via connect', 'it needs --via functions'],
+    ['--order direct', '--order is "direct"; it must be one of outbox, compact'],
+    ['--delay handler-less --via connect', 'it needs --via functions'],
     ['--queues 0 --via functions', 'needs at least 1 queue'],
     ['--workers 2 --via functions', 'applies only to connect'],
     ['--order no --streams 4', '--streams has no effect'],
@@ -102,6 +102,24 @@ describe('flags', () => {
     ['--order --via functions --store redis', 'firestore, inbox'],
   ])('the combination %s is rejected', (line, why) => {
     expect(() => plan(line)).toThrow(why);
+  });
+
+  test.each([
+    [1, 1],
+    [400, 1],
+    [401, 2],
+    [800, 2],
+    [801, 3],
+    [4_000, 10],
+    [4_001, 11],
+  ])('%i delayed messages a second need %i queues', (rate, queues) => {
+    expect(plan(`--rate ${rate} --delay --queues 4`).limits).toContainEqual(
+      expect.objectContaining({
+        used: rate / 4,
+        most: 500,
+        remedy: `use ${queues} queues (--queues)`,
+      }),
+    );
   });
 
   test('--rate is required', async () => {

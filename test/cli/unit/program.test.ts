@@ -21,10 +21,6 @@ describe('help', () => {
       expect(parse(words)?.name).toBe(name.split(' ')[0]);
     }
   });
-
-  test.each(all)('of %s hides only existing flags', (_, { flags, hidden = [] }) => {
-    expect(hidden.filter((name) => !Object.hasOwn(flags, name))).toEqual([]);
-  });
 });
 
 describe('arguments', () => {
@@ -36,10 +32,10 @@ describe('arguments', () => {
   );
 
   test.each([
-    ['fifo --json status s', ['fifo', 'status', '--json', 's']],
-    ['fifo --consumer status blocked', ['fifo', 'blocked', '--consumer', 'status']],
+    ['streams --json status s', ['streams', 'status', '--json', 's']],
+    ['streams --consumer status blocked', ['streams', 'blocked', '--consumer', 'status']],
     ['delay --at 2026 reschedule x', ['delay', 'reschedule', '--at', '2026', 'x']],
-    ['help fifo skip', ['fifo', 'skip', '--help']],
+    ['help streams skip', ['streams', 'skip', '--help']],
     ['emulator --json', ['emulator', '--json']],
     ['redrive --subscription s', ['redrive', '--subscription', 's']],
   ])('%s: the subcommand may follow flags', (line, words) => {
@@ -47,12 +43,24 @@ describe('arguments', () => {
   });
 
   test.each([
-    ['fifo blocked --number 3 --force', 'fifo'],
-    ['fifo blocked s', 'fifo'],
-    ['fifo status s --from 1 --consumer c --json', 'fifo'],
-    ['delay plan --rate 5 --queues=1', 'delay'],
-  ])('%s is still accepted', (line, name) => {
-    expect(parse(line)?.name).toBe(name);
+    ['fifo status s', 'fifo was removed; use streams'],
+    ['help fifo', 'fifo was removed; use streams'],
+    ['delay plan --rate 5', 'delay plan was removed; use plan --delay'],
+    ['delay status --rate 5', "unknown option '--rate'"],
+    ['streams skip s --number 3 --to 9', "unknown option '--to'; it belongs to streams reset"],
+    ['streams --to=9 skip s', "unknown option '--to=9'; it belongs to streams reset"],
+    ['streams reset s --from 5', "unknown option '--from'; it belongs to streams replay"],
+    ['streams resume s --number 5', "unknown option '--number'; it belongs to streams skip"],
+    ['streams reset s --to 3 --dry-run', 'it belongs to streams resume, streams skip'],
+    ['streams replay s --all --from 1', 'it belongs to streams resume, streams skip'],
+    ['streams blocked s', "too many arguments for 'blocked'"],
+    ['dead-letters discard a b', "too many arguments for 'discard'"],
+    ['emulator env s', "too many arguments for 'env'"],
+    ['emulator s', 'the only subcommand is env'],
+  ])('%s is a usage error: %s', (line, why) => {
+    expect(() => parse(line)).toThrow(
+      expect.objectContaining({ code: 'USAGE', message: expect.stringContaining(why) }),
+    );
   });
 
   test.each([
@@ -61,7 +69,7 @@ describe('arguments', () => {
       'replay crm',
       "unknown command 'replay'; did you mean subscriptions replay or streams replay?",
     ],
-    ['fifo skipp s', "unknown command 'skipp'; did you mean skip?"],
+    ['streams skipp s', "unknown command 'skipp'; did you mean skip?"],
     ['redrive --subscripton s', "unknown option '--subscripton'; did you mean --subscription?"],
   ])('%s: the error suggests the closest name', (line, why) => {
     expect(() => parse(line)).toThrow(why);
@@ -75,7 +83,7 @@ describe('arguments', () => {
     ['console --port 1 --port=2', { port: '2', host: '127.0.0.1', 'no-payloads': false }],
     ['console --no-payloads', { 'no-payloads': true }],
     ['plan --order --delay 5s --rate -5', { order: 'outbox', delay: '5s', rate: '-5' }],
-    ['fifo --consumer c status --json -- --to', { consumer: 'c', json: true, to: undefined }],
+    ['streams --consumer c status --json -- --to', { consumer: 'c', json: true, to: undefined }],
   ])('%s gives the command its flags', (line, flags) => {
     expect(parse(line)?.flags).toMatchObject(flags);
   });
@@ -83,7 +91,7 @@ describe('arguments', () => {
   test.each([
     'redrive --as accept-new --consumer --dry-run',
     'plan --prices --json',
-    'fifo status s --consumer -c',
+    'streams status s --consumer -c',
     'doctor --consumer --',
   ])('%s is rejected, since a value is missing', (line) => {
     expect(() => parse(line)).toThrow('argument is ambiguous');

@@ -91,8 +91,8 @@ describe('a blocked stream', () => {
     };
     await ptk.subscribe('billing', handle, {
       topic: 'orders',
-      fifo: { ...atOnce.fifo, maxAttempts: 3 },
-      pull: atOnce.pull,
+      retry: { attempts: 3, minMs: 0 },
+      ...atOnce,
     });
     for (const order of range(1, 10))
       await ptk.publish(
@@ -203,7 +203,7 @@ test('buttons work for names with line feeds, which a browser rewrites in a form
     if (isDown) throw new Error('down');
     handled.push(message.text());
   };
-  await ptk.subscribe('billing', handle, { topic: 'orders', fifo: { maxAttempts: 1 } });
+  await ptk.subscribe('billing', handle, { topic: 'orders', retry: { attempts: 1 } });
   await ptk.publish('orders', { key: 'paid', stream: 'order-17\n', text: 'paid' });
   await ptk.publish('orders', { key: 'call', id: 'call\r17\n', delayMs: 3_600_000, text: 'call' });
   await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);

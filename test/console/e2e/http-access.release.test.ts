@@ -147,7 +147,11 @@ test('a user with one permitted action sees only that button, and is refused oth
   const failing = async () => {
     throw new Error('not yet');
   };
-  await ptk.subscribe('billing', failing, { topic: 'orders', fifo: { holdMs: 0, maxAttempts: 1 } });
+  await ptk.subscribe('billing', failing, {
+    topic: 'orders',
+    retry: { attempts: 1 },
+    fifo: { holdMs: 0 },
+  });
   await ptk.publish('orders', { stream: 'order-17', key: '1', text: '1' });
   const access = () => ({ access: ['fifo.resume'], name: 'ada' });
   const { url, lines } = await startConsole({

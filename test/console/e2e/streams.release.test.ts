@@ -13,7 +13,7 @@ const stream = 'order-17';
 
 /** Starts a consumer that fails the messages listed in `failing`, and opens its stream's page. */
 async function started(
-  fifo: SubscribeOptions['fifo'] = {},
+  { fifo, retry }: Pick<SubscribeOptions, 'fifo' | 'retry'> = {},
   { relay = true, isDiverted = false } = {},
 ) {
   const ptk = await connectedAnew({ relay });
@@ -27,6 +27,7 @@ async function started(
   };
   await ptk.subscribe('billing', handle, {
     topic: 'orders',
+    retry,
     fifo: { holdMs: 0, ...fifo, ...lane },
     pull: { sweepEveryMs: 1_000 },
   });
@@ -58,7 +59,7 @@ async function publish(ptk: Toolkit, numbers: readonly number[]): Promise<void> 
 
 test('a button on a stale page changes nothing once the stream has advanced', async () => {
   const { publish, failing, handled, says, click, formOf, press, lines } = await started({
-    maxAttempts: 1,
+    retry: { attempts: 1 },
   });
   failing.add('2');
   await publish(1, 2, 3);
@@ -80,7 +81,9 @@ test('a button on a stale page changes nothing once the stream has advanced', as
 });
 
 test('skip is refused if the missing message has arrived since the page was loaded', async () => {
-  const { ptk, publish, failing, says, formOf, press } = await started({ maxAttempts: 0 });
+  const { ptk, publish, failing, says, formOf, press } = await started({
+    fifo: { onPoison: 'retry' },
+  });
   await publish(1, 2);
   await says('Every message of the stream is done.');
   failing.add('3');
@@ -113,7 +116,7 @@ test('the first message of a stream can be skipped before the consumer has a cur
 });
 
 test('a skip warns if a replay is still rewinding the stream', async () => {
-  const { ptk, publish, failing, says, click } = await started({ maxAttempts: 1 });
+  const { ptk, publish, failing, says, click } = await started({ retry: { attempts: 1 } });
   failing.add('2');
   await publish(1, 2);
   await says('Sequence number 2 failed');
@@ -140,7 +143,7 @@ test('clicking Replay twice starts only one replay', async () => {
 });
 
 test('Reset moves a blocked stream to its publisher’s recreated counter', async () => {
-  const { ptk, publish, says, click, handled } = await started({ onNewEpoch: 'block' });
+  const { ptk, publish, says, click, handled } = await started({ fifo: { onNewEpoch: 'block' } });
   await publish(1, 2);
   await says('Every message of the stream is done.');
   await storedIn(ptk, 'streams').clear();
@@ -156,7 +159,7 @@ test('Reset moves a blocked stream to its publisher’s recreated counter', asyn
 
 test('Resume returns a diverted stream to its original handler', async () => {
   const { ptk, publish, failing, says, click, handled, lines } = await started(
-    { maxAttempts: 1 },
+    { retry: { attempts: 1 } },
     { isDiverted: true },
   );
   await ptk.pubsub.createTopic('lane');

@@ -208,7 +208,7 @@ describe('the diagnosis of a stream', () => {
       advice: expect.stringContaining('delay list'),
     });
     expect(await diagnosis()).not.toHaveProperty('action');
-    // Removes the outbox entries, as with a publisher in direct mode, which stores none.
+    // Removes the outbox entries, because a stored stream may have numbers without entries.
     await expire();
     expect(await diagnosis()).toMatchObject({ cause: 'never-published', action: 'skip' });
   });

@@ -25,7 +25,8 @@ export async function serviceAfterOutage() {
     },
     {
       topic: 'orders',
-      fifo: { maxAttempts: 1, holdMs: 0 },
+      retry: { attempts: 1 },
+      fifo: { holdMs: 0 },
       pull: { sweepEveryMs: 1_000 },
     },
   );

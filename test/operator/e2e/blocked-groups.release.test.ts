@@ -27,7 +27,7 @@ async function block(ptk: Toolkit, way: 'subscribe' | 'receive' = 'subscribe', d
     if (service.isDown && text.startsWith('down')) throw new TypeError('private text');
     service.handled.push(text);
   };
-  const options = { topic: 'orders', fifo: { maxAttempts: 1 } };
+  const options = { topic: 'orders', retry: { attempts: 1 } };
   if (way === 'subscribe') await ptk.subscribe('crm', handle, options);
   else await ptk.receive('crm', handle, options);
   const streams = [...Array.from({ length: down }, (_, n) => `down-${n}`), 'bad-0', 'bad-1'];
@@ -142,7 +142,7 @@ test('status counts a group of retries beyond its diagnoses, and its command ret
 
 test('a skip for several consumers is rejected', async () => {
   const ptk = await connectedAnew();
-  const options = { topic: 'orders', fifo: { maxAttempts: 1 } };
+  const options = { topic: 'orders', retry: { attempts: 1 } };
   for (const name of ['crm', 'mail'])
     await ptk.subscribe(name, () => Promise.reject(new Error('down')), options);
   await ptk.publish('orders', { stream: 's', text: 'a' });
@@ -172,7 +172,7 @@ test('a command that gets SIGINT ends with a summary, and can be repeated', asyn
       process.listeners('SIGINT').find((one) => !others.includes(one))?.('SIGINT'),
     );
   };
-  expect(await runCli(['fifo', 'resume', '--all'], environment(), print)).toBe(1);
+  expect(await runCli(['streams', 'resume', '--all'], environment(), print)).toBe(1);
   expect(lines).toContainEqual(
     expect.stringMatching(/^Left 2 streams: the command was interrupted/),
   );
@@ -279,7 +279,7 @@ test('every group has a stream and a diagnosis, also behind a hundred other bloc
 
 test("commands accept a subscription's name for its consumer", async () => {
   const ptk = await connectedAnew();
-  const options = { topic: 'orders', consumer: 'billing', fifo: { maxAttempts: 1 } };
+  const options = { topic: 'orders', consumer: 'billing', retry: { attempts: 1 } };
   await ptk.subscribe('crm', () => Promise.reject(new Error('down')), options);
   await ptk.publish('orders', { stream: 's', key: 'k', text: 'a' });
   await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
@@ -289,7 +289,7 @@ test("commands accept a subscription's name for its consumer", async () => {
       expect(await text(`${command} ${flag} crm`)).toContain('streams resume --consumer billing s');
   await expect(cli('streams blocked --subscription crn')).rejects.toThrow('known: crm');
   await expect(cli('status --subscription crm --consumer mail')).rejects.toThrow('not both');
-  expect(await json('fifo skip --all --consumer crm')).toMatchObject({ changed: 1 });
+  expect(await json('streams skip --all --consumer crm')).toMatchObject({ changed: 1 });
   expect(await text('dead-letters list --consumer crm --json')).toContain('"key":"k"');
   expect(await text('consumer remove crm')).toContain('the records of consumer billing');
   expect(await text('consumer remove crm --force --yes')).toContain('nothing of consumer crm');

@@ -141,7 +141,7 @@ test('a renamed subscription of the same consumer is not reported as retired', a
   const topic = `${secret}-topic`.toLowerCase();
   await (await ptk.subscribe('successor', failing, { topic, consumer: 'retired' })).close();
   const commands = (await findingsOf(stage, 'retired')).map(({ command }) => command).join();
-  expect([commands.includes('fifo resume'), commands.includes('consumer remove')]).toEqual([
+  expect([commands.includes('streams resume'), commands.includes('consumer remove')]).toEqual([
     true,
     false,
   ]);

@@ -150,7 +150,7 @@ if (onPostgres) {
     );
   });
 
-  test('a central relay keeps serving services of 0.4.0', async () => {
+  test('a central relay keeps serving services whose registrations lack a history', async () => {
     const stage = await stoppedProduction();
     await testPool().query(
       `update ${schemaOf(stage.projectId)}.services set record = (record::jsonb - 'history')::text`,

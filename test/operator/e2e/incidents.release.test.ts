@@ -77,7 +77,9 @@ async function agreed(
     same,
   ]);
   if (isInStream)
-    expect(essence((await json('fifo', 'status', stream)).fifo.streams[0].diagnosis)).toEqual(same);
+    expect(essence((await json('streams', 'status', stream)).fifo.streams[0].diagnosis)).toEqual(
+      same,
+    );
 
   const own = await page(
     isInStream
@@ -87,7 +89,7 @@ async function agreed(
   const printed = await Promise.all([
     cli('doctor'),
     cli('message', key),
-    ...(isInStream ? [cli('fifo', 'status', stream)] : []),
+    ...(isInStream ? [cli('streams', 'status', stream)] : []),
   ]);
   for (const text of [...printed.map(({ text }) => text), textOf(await page('')), textOf(own)]) {
     expect(text).toContain(finding.why);
@@ -162,7 +164,7 @@ describe.each(searchSize({ usual: variants.slice(0, 1), search: variants }))(
       await ptk.settled();
       await stage.catchUp();
       const told = await agreed(stage, cause, 'k1', { isInStream: true, hasError: true });
-      expect((await stage.cli('fifo', 'blocked')).text).toContain(
+      expect((await stage.cli('streams', 'blocked')).text).toContain(
         attempts === 1 ? told.finding.why : 'no stream is blocked',
       );
       expect(told.finding.otherCommands?.map(({ action }) => action)).toEqual(
@@ -359,7 +361,7 @@ test('for a lost task of another database, only the publisher’s tools offer a 
   for (const text of [
     (await stage.cli('doctor')).text,
     (await stage.cli('status')).text,
-    (await stage.cli('fifo', 'status', stream)).text,
+    (await stage.cli('streams', 'status', stream)).text,
     textOf(await stage.page(`stream?${new URLSearchParams({ stream, consumer: 'billing' })}`)),
   ]) {
     expect(text).toContain(findings[0]?.why);

@@ -62,7 +62,7 @@ test('a delayed message of another database is a healthy wait', async () => {
   expect(diagnosis).toMatchObject({ cause: 'announced-delay', level: 'waiting', sequence: 2 });
   expect(await billing.streams.blocked()).toEqual([]);
   expect((await stage.json('doctor')).doctor.findings).toEqual([]);
-  expect(await stage.cli('fifo', 'skip', stream, '--number', '2')).toMatchObject({ code: 1 });
+  expect(await stage.cli('streams', 'skip', stream, '--number', '2')).toMatchObject({ code: 1 });
 });
 
 test('every tool names the filter that splits a stream of another database', async () => {
@@ -81,7 +81,7 @@ test('every tool names the filter that splits a stream of another database', asy
   for (const text of [
     (await stage.cli('doctor')).text,
     (await stage.cli('status')).text,
-    (await stage.cli('fifo', 'status', stream)).text,
+    (await stage.cli('streams', 'status', stream)).text,
     await textOf(stage, `stream?stream=${stream}`),
   ]) {
     expect(text).toContain(filter);
@@ -91,7 +91,7 @@ test('every tool names the filter that splits a stream of another database', asy
 
 test('a further origin is named by the status of its stream, and found by its messages', async () => {
   const stage = await openStage(3 * minute);
-  const billing = await stage.service({ fifo: { maxAttempts: 1 } });
+  const billing = await stage.service({ retry: { attempts: 1 } });
   await pass(stage, billing, 1);
   await publish(billing, 'placed');
   await pass(stage, billing, 1);
@@ -101,7 +101,7 @@ test('a further origin is named by the status of its stream, and found by its me
 
   const { furtherOrigins: [name = ''] = [] } = await billing.streams.status('billing', stream);
   expect(name).toMatch(/^order-17#origin-\w+$/);
-  expect((await stage.cli('fifo', 'status', stream)).text).toContain(name);
+  expect((await stage.cli('streams', 'status', stream)).text).toContain(name);
   expect(await textOf(stage, `stream?stream=${stream}`)).toContain(name);
   expect(await textOf(stage, 'message?key=paid')).toContain('blocks the stream');
   const [life] = (await stage.json('message', 'paid')).message.lives;
@@ -145,7 +145,7 @@ test('messages that are set aside are reported, and no command gives them a curs
 
 test('restored resumes the streams that a restore has blocked, and no others', async () => {
   const stage = await openStage(4 * minute);
-  const billing = await stage.service({ fifo: { maxAttempts: 1 } });
+  const billing = await stage.service({ retry: { attempts: 1 } });
   await billing.subscribe('audit', () => {}, { topic: 'orders' });
   await pass(stage, billing, 1);
   const epoch = Math.floor(stage.time.nowMs());
@@ -289,7 +289,7 @@ test('doctor prints one command for the streams that an outage blocked with diff
     if (stage.provider.isDown && message.text() === 'range') throw new RangeError('down');
     stage.charge(message);
   };
-  await billing.subscribe('billing', charge, { topic: 'orders', fifo: { maxAttempts: 1 } });
+  await billing.subscribe('billing', charge, { topic: 'orders', retry: { attempts: 1 } });
   stage.provider.isDown = true;
   for (const text of ['a', 'b', 'range']) await publish(billing, text, { stream: text });
   await pass(stage, billing, 1);

@@ -235,7 +235,7 @@ if (onFirestore)
     await replay(command);
     await expect.poll(() => handled).toEqual(['newer', key, 'newer']);
     await expect.poll(() => ptk.deadLetters.count()).toBe(0);
-    // Restores the dead letter's record, because version 0.6.0 leaves it in place after a replay.
+    // Restores the dead letter's record, because a stored one may still be open after a replay.
     await document.set({ ...letter });
     expect((await cli('message', key)).text).toMatch(/^done (?!.*dead-letters retry)/s);
     expect((await cli('streams status', stream)).text).toContain(

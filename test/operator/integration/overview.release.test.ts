@@ -45,7 +45,7 @@ function service(name: string, facts: Partial<SubscriptionRegistration> = {}): P
   return [`ptk-services/${name}`, { v: 1, rev: 1, runId: '', service: about, subscription }];
 }
 
-/** The record of a failed message, in the format of version 0.2.0. `more` overrides its fields. */
+/** The record of a failed message, without the indexed fields. `more` overrides its fields. */
 function failed(
   consumer: string,
   key: string,
@@ -161,7 +161,7 @@ test('retrying messages are found behind any number of dead letters, old failure
   expect(queries.summary().reads).toBeLessThanOrEqual(5 + 5);
 });
 
-test('a message that fails under version 0.2.0 is found behind its dead letters, which are left out', async () => {
+test('a stored failure without the indexed fields is found behind dead letters, which are left out', async () => {
   const { plant, store } = open();
   await plant([
     ...times(40, (n) => failed('a', `junk-${n}`, 0, {}, 'MALFORMED_MESSAGE')),
@@ -173,22 +173,11 @@ test('a message that fails under version 0.2.0 is found behind its dead letters,
   });
 });
 
-test('0.2.0 failures hidden by dead letters are “not checked” unless all consumers are registered', async () => {
+test('behind many dead letters, only Postgres finds a stored failure without the indexed fields', async () => {
   const { plant, sources } = open();
   await plant([...times(40, (n) => givenUp('a', `dead-${n}`)), failed('b', 'fails', 1, {}, 'Z')]);
-  const problemsWith = async (...registered: string[]) => {
-    const topicsOf = async (consumer: string) => (registered.includes(consumer) ? ['t'] : []);
-    const { groups, notChecked } = await readProblems({ ...sources, topicsOf });
-    return { found: groups.length, notChecked: notChecked.map(({ what }) => what) };
-  };
-  // Only Postgres finds the failure, because its index also covers failures that version 0.2.0
-  // wrote.
-  const found = onFirestore ? 0 : 1;
-  expect(await problemsWith('a')).toEqual({
-    found,
-    notChecked: onFirestore ? ['some failing messages'] : [],
-  });
-  expect(await problemsWith('a', 'b')).toEqual({ found, notChecked: [] });
+  const { groups, notChecked } = await readProblems(sources);
+  expect([groups.length, notChecked]).toEqual([onFirestore ? 0 : 1, []]);
 });
 
 test('delayed messages whose release has begun are listed and counted with the pending ones, by due time', async () => {

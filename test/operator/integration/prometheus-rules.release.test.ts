@@ -51,14 +51,6 @@ const cases: readonly Case[] = [
     firing: { 14: [], 16: ['PtkGaugesAbsent'] },
   },
   {
-    title: 'gauges that gain the name of their database in an upgrade are not absent',
-    series: {
-      'ptk_outbox_pending{database="db"}': '0',
-      'ptk_outbox_pending{database="db",database_name="a"}': '_ 0x60',
-    },
-    firing: { 16: [], 30: [] },
-  },
-  {
     title: 'a pause of more than twelve hours fires at once',
     series: { ...reporting, [ofCrm('paused_seconds')]: '43200 43260 0' },
     firing: { 0: [], 1: ['PtkLongPause'], 2: [] },

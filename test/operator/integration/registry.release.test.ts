@@ -25,7 +25,7 @@ const { connectedAnew, connected, withQueue, emulator, environment, tasks, waiti
 
 async function operator(variables: Record<string, string> = {}) {
   const runtime = openRuntime(
-    await commandConfig('fifoCommand', invocationOf('fifo', ['blocked']), {
+    await commandConfig('fifoCommand', invocationOf('streams', ['blocked']), {
       ...environment(),
       ...variables,
     }),
@@ -109,7 +109,7 @@ test('skip finds the consumer of a stream, and the dead-letter topic of that con
   await expect(findConsumer(await operator(), 's')).rejects.toThrow('no consumer is registered');
   const shipping = await connected({ deadLetterTopic: 'shipping-letters' });
   const fail = () => Promise.reject(new Error('declined'));
-  await billing.subscribe('billing', fail, { topic: 'payments', fifo: { maxAttempts: 1 } });
+  await billing.subscribe('billing', fail, { topic: 'payments', retry: { attempts: 1 } });
   await shipping.subscribe('shipping', () => {}, { topic: 'parcels' });
   await createSubscription(billing, 'watch', 'billing-letters');
   await billing.publish('payments', { key: 'pay-1', stream: 's', text: 'a' });

@@ -28,15 +28,15 @@ const registered = (
 const both = ['renamed-v2', 'renamed'];
 
 test.each([
-  ['orders', ['billing'], ['billing'], ['billing']],
-  ['projects/shop/subscriptions/orders', ['billing'], ['billing'], ['billing']],
-  ['projects/other/subscriptions/orders', [], [], []],
-  ['billing', ['audit'], ['billing'], ['billing']],
-  ['old', ['new'], ['old'], ['new']],
-  ['renamed', both, ['renamed'], both],
-  ['function', [], ['function'], ['function']],
-])('%s stands for %j as a subscription, %j as a consumer and %j as either', (name, ...expected) => {
-  const kinds = ['subscription', 'consumer', 'either'] as const;
+  ['orders', ['billing'], ['billing']],
+  ['projects/shop/subscriptions/orders', ['billing'], ['billing']],
+  ['projects/other/subscriptions/orders', [], []],
+  ['billing', ['audit'], ['billing']],
+  ['old', ['new'], ['old']],
+  ['renamed', both, ['renamed']],
+  ['function', [], ['function']],
+])('%s stands for %j as a subscription and %j as a consumer', (name, ...expected) => {
+  const kinds = ['subscription', 'consumer'] as const;
   expect(kinds.map((kind) => decideConsumers(name, kind, registered, ['old']))).toEqual(expected);
 });
 

@@ -31,7 +31,7 @@ test.each([
   ['a short TTL', { history: shortTtl }, 18, 'dedup'],
   ['a raised TTL', { history: { raisedMs: ago(6), earlierTtlMs: 20 * hour } }, 18, 'dedup'],
   ['dedup that was off', { history: { raisedMs: ago(6) } }, 6, 'dedup'],
-  ['a backup of 0.4.0', { consumer: { history: undefined } }, 9, 'dedup'],
+  ['a backup without a history', { consumer: { history: undefined } }, 9, 'dedup'],
   ['a new consumer', { consumer: { firstUseMs: ago(7) }, backlogMs: ago(7) }, 7, 'firstUse'],
 ])('without a time, %s limits the seek', (_, given, hours, limit) => {
   expect(decideSeek(factsWith(given), undefined)).toEqual({

@@ -12,7 +12,12 @@ test.each([
   ['acts on any topic if it is alone', 'events', [staging], undefined],
   ['ignores a project without services', 'shop', [{ ...shop, lastMs: 0 }, staging], undefined],
   ['acts after a later write', 'shop', [{ ...shop, lastMs: 11 }, staging], undefined],
-  ['acts if it was there under 0.4.0', 'shop', [shop, { ...staging, firstMs: 0 }], undefined],
+  [
+    'acts if it was there before first uses were recorded',
+    'shop',
+    [shop, { ...staging, firstMs: 0 }],
+    undefined,
+  ],
   ['acts once allowed', 'shop', [shop, { ...staging, allowed: ['shop'] }], undefined],
 ])('a project %s', (_, target, sightings, expected) => {
   expect(heldFor(topicIn(target), 'staging', withSightings([], sightings))).toBe(expected);

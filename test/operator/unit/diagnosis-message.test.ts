@@ -149,7 +149,7 @@ describe('the diagnosis of a message', () => {
       'retry-requested problem',
     ],
     [
-      'dead-lettered by version 0.2.0',
+      'dead-lettered in a record that lacks givenUp',
       failed({ failure: { ...failure, code: 'MALFORMED_MESSAGE' } }),
       'dead-letter problem',
     ],

@@ -102,7 +102,7 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     { attempts: 10, failure },
   ],
   [
-    'is in a later attempt of version 0.2.0',
+    'is in a later attempt whose start is not recorded',
     { cursor: at3({ ...held, attempts: 9, tried: { seq: 4, sinceMs: ago(60) } }, 0) },
     'running problem',
   ],

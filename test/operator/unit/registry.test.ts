@@ -10,6 +10,7 @@ import type {
 import { registrationKeyOf } from '../../../src/shared/registry/decide.ts';
 import { readRegistry } from '../../../src/shared/registry/registry.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
+import { manualSystem } from '../../support/time/manual-system.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];
 const [a, b, c] = ['a', 'b', 'c'].map((name) => `projects/p/locations/l/queues/${name}`) as [
@@ -233,7 +234,7 @@ describe('settings from the registry', () => {
 
 describe('in virtual time', () => {
   const registered = (firestore: Parameters<typeof firestoreStore>[0]) =>
-    firestoreStore(firestore, { nowMs: () => 0 });
+    firestoreStore(firestore, { ...manualSystem().clock, nowMs: () => 0 });
 
   test.each([1, 8])(
     '%i instances of a service write its record about every five minutes',

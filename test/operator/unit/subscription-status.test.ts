@@ -55,14 +55,8 @@ describe('a pause', () => {
       'has been deleting',
     ],
     [
-      'that an older worker ignores is an error',
+      'of a registration that lacks its activity is a warning',
       { pausedSinceMs: nowMs, activity: undefined },
-      'error',
-      'version 0.3.0 ignores',
-    ],
-    [
-      'whose older worker has stopped is a warning',
-      { pausedSinceMs: nowMs, activity: undefined, ...down },
       'warning',
       'paused since',
     ],
@@ -137,7 +131,7 @@ describe('a silent service', () => {
   });
 });
 
-test('a replay of version 0.4.0, which never ends, is shown for only a day', async () => {
+test('a stored replay that lacks hasMessages, and so never ends, is shown for only a day', async () => {
   const replayed = (name: string, agoMs: number, more = {}) => ({
     name,
     consumer: name,
