@@ -19,7 +19,7 @@ const badMessages = (stage: Stage) =>
   Promise.all([hangingMessage(stage), crashingMessage(stage), stage.traffic(12)]);
 
 const incidents: Readonly<Record<string, (stage: Stage) => Promise<unknown>>> = {
-  'a rolling upgrade from 0.3.0': upgrade,
+  'an upgrade from 0.3.0': upgrade,
   'a new subscription': addSubscription,
   kills,
   'a payment outage': paymentOutage,

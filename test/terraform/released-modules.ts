@@ -1,27 +1,28 @@
-import { execFileSync } from 'node:child_process';
 import { cpSync, globSync, rmSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { releaseCommits } from '../../tools/simulate/toolkit/git-history.ts';
+import { previousRelease } from '../../tools/simulate/toolkit/git-history.ts';
+import { extractRelease, type Release } from '../support/processes/release-files.ts';
 import { copyOf, treeOfRepository } from './workspace.ts';
 
 /** Replaces a copy of `terraform/` with that folder of a release. */
-export function installRelease(root: string, version: keyof typeof releaseCommits): void {
+export function installRelease(root: string, version: Release): void {
   rmSync(root, { recursive: true });
-  const input = execFileSync('git', ['archive', releaseCommits[version], 'terraform'], {
-    cwd: dirname(treeOfRepository),
-    maxBuffer: 64_000_000,
-  });
-  execFileSync('tar', ['-x', '-C', dirname(root)], { input });
+  extractRelease(version, ['terraform'], dirname(root));
 }
 
-/** Puts today's modules into a copy of `terraform/`, and keeps its examples and states. */
-export function upgradeModules(root: string): void {
-  const today = copyOf(treeOfRepository);
+/** Replaces the modules in a copy of `terraform/`, and keeps its examples and states. */
+function replaceModules(root: string, version?: Release): void {
+  const other = copyOf(treeOfRepository);
   try {
+    if (version) installRelease(other.root, version);
     for (const name of globSync(['*.tf', 'modules/*/*.tf'], { cwd: root }))
       rmSync(join(root, name));
-    cpSync(today.root, root, { recursive: true, filter: (path) => !path.endsWith('/examples') });
+    cpSync(other.root, root, { recursive: true, filter: (path) => !path.endsWith('/examples') });
   } finally {
-    today.remove();
+    other.remove();
   }
 }
+
+export const upgradeModules = (root: string): void => replaceModules(root);
+
+export const rollBackModules = (root: string): void => replaceModules(root, previousRelease);

@@ -176,7 +176,7 @@ test.each(tested.filter(([who]) => who.startsWith('`fifo')))(
       'operator@shop.iam.gserviceaccount.com',
       roles.map((role) => ({ role })),
     );
-    const [, status] = await runInProcess(['fifo', 'status', 'order-17'], { ...variables, ...env });
+    const [, status] = await runInProcess(['streams', 'status', 'order-17'], { ...variables, ...env });
     expect(status).toMatch(/Not checked: queue .*cloudtasks/);
     await use({ ...variables, ...env }, letter);
     expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(

@@ -1,5 +1,7 @@
 /** @module-tag git-history */
 import { expect, onTestFinished, test } from 'vitest';
+import { previousRelease } from '../../tools/simulate/toolkit/git-history.ts';
+import type { Release } from '../support/processes/release-files.ts';
 import { searchSize } from '../support/runner/seed.ts';
 import {
   billingRoute,
@@ -14,7 +16,7 @@ import {
 } from './cases.ts';
 import { deploymentOf, sentence } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
-import { installRelease, upgradeModules } from './released-modules.ts';
+import { installRelease, rollBackModules, upgradeModules } from './released-modules.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { copyOf, treeOfRepository } from './workspace.ts';
 
@@ -29,7 +31,7 @@ const example = (name: string): Case => ({
  * Applies a case with the modules of a release, and then installs today's. The examples stay those
  * of that release, as a user's configuration would.
  */
-async function upgraded(one: Case, version: '0.3.0' | '0.4.0' | '0.5.0' = '0.3.0') {
+async function upgraded(one: Case, version: Release = '0.3.0') {
   const { root, remove } = copyOf(treeOfRepository);
   const provider = await startProvider({
     existing: [existingSecret, ...(one.existing ?? [])],
@@ -48,7 +50,7 @@ async function upgraded(one: Case, version: '0.3.0' | '0.4.0' | '0.5.0' = '0.3.0
 
   upgradeModules(root);
   expect(await deployment.init()).toEqual([]);
-  return { deployment, withInputs };
+  return { deployment, withInputs, root };
 }
 
 const isDestructive = (change: string) => !/: (create|update)$|^output /.test(change);
@@ -68,6 +70,21 @@ test.each(upgrades)(
     expect(changes.filter(isDestructive)).toEqual([]);
     expect(await deployment.applyChanges()).toEqual([]);
     expect(await deployment.changes()).toEqual([]);
+  },
+);
+
+test.each(upgrades)(
+  `$name: an upgrade from ${previousRelease} and a rollback replace and destroy nothing`,
+  { timeout },
+  async (one) => {
+    const { deployment, root } = await upgraded(one, previousRelease);
+    expect((await deployment.changes()).filter(isDestructive)).toEqual([]);
+    expect(await deployment.applyChanges()).toEqual([]);
+    expect(await deployment.changes()).toEqual([]);
+
+    rollBackModules(root);
+    expect(await deployment.init()).toEqual([]);
+    expect((await deployment.changes()).filter(isDestructive)).toEqual([]);
   },
 );
 

@@ -2,7 +2,7 @@ import { request as forward } from 'node:http';
 import { pipeline } from 'node:stream';
 import { listen } from './listen.ts';
 
-export type Backend = { readonly port: number; served: number };
+export type Backend = { readonly port: number };
 
 /**
  * Passes each request to the next backend, as the front end of Cloud Run does.
@@ -23,7 +23,6 @@ export async function startLoadBalancer(onFailure: (line: string) => void) {
     outgoing.on('response', (answer) => {
       // The caller may have given up, as Pub/Sub does at the ack deadline.
       if (response.destroyed) return void answer.resume();
-      if (answer.statusCode === 204 || answer.statusCode === 200) backend.served += 1;
       pipeline(answer, response.writeHead(answer.statusCode ?? 502, answer.headers), () => {});
     });
     outgoing.on('error', () => (response.headersSent ? response : response.writeHead(502)).end());

@@ -52,7 +52,7 @@ export function createService({ name, count, env, balancer, onLine }: ServicePla
     const ended: Instance['ended'] = new Promise((resolve) =>
       child.once('close', (code, signal) => resolve(code ?? signal)),
     );
-    const instance: Instance = { name: id, folder, child, port, ended, served: 0, isReady: false };
+    const instance: Instance = { name: id, folder, child, port, ended, isReady: false };
     children.add(child);
     instances.add(instance);
     let [isUp, lastLines] = [false, [] as string[]];

@@ -11,10 +11,22 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { textOf } from '../../../src/shared/core/errors.ts';
-import { commitOf } from '../../../tools/simulate/toolkit/released-versions.ts';
+import { previousRelease, releaseCommits } from '../../../tools/simulate/toolkit/git-history.ts';
+import { extractRelease } from './release-files.ts';
 
-export type Version = '0.3.0' | '0.4.0' | 'current';
+export type Version = '0.3.0' | typeof previousRelease | 'current';
+
+/** The folder of each release's build script. */
+const scriptFolders = { '0.3.0': 'scripts', [previousRelease]: 'tools/scripts' };
+const sources = [
+  'src',
+  'demo',
+  'functions',
+  'appengine',
+  'terraform/firestore.indexes.json',
+  'package.json',
+  'tsconfig.json',
+];
 
 const root = join(import.meta.dirname, '../../..');
 
@@ -24,16 +36,15 @@ const root = join(import.meta.dirname, '../../..');
  */
 export function builtPackage(version: Version): string {
   if (version === 'current') return root;
-  const commit = commitOf(version);
   // The folder is inside the checkout, so that the old release can import the packages in
   // `node_modules`.
-  const folder = join(root, '.released', `${commit}-built`);
+  const folder = join(root, '.released', `${releaseCommits[version]}-built`);
   if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });
   const unfinished = mkdtempSync(`${folder}-`);
   try {
-    extract(commit, unfinished);
-    buildModules(unfinished);
+    extractRelease(version, [...sources, scriptFolders[version]], unfinished);
+    buildModules(unfinished, scriptFolders[version]);
     renameSync(unfinished, folder);
   } catch (error) {
     rmSync(unfinished, { recursive: true });
@@ -43,36 +54,12 @@ export function builtPackage(version: Version): string {
   return folder;
 }
 
-function extract(commit: string, folder: string): void {
-  const file = join(folder, 'source.tar');
-  const paths = [
-    'src',
-    'demo',
-    'scripts',
-    'terraform/firestore.indexes.json',
-    'package.json',
-    'tsconfig.json',
-  ];
-  try {
-    execFileSync('git', ['archive', `--output=${file}`, commit, ...paths], {
-      cwd: root,
-      stdio: 'pipe',
-    });
-  } catch (error) {
-    throw new Error(
-      `cannot extract commit ${commit}; in a shallow clone, run git fetch --unshallow: ${textOf(error).trim()}`,
-    );
-  }
-  execFileSync('tar', ['-xf', file], { cwd: folder });
-  rmSync(file);
-}
-
 /** Runs the release's own build script, without its steps for type declarations and CommonJS. */
-function buildModules(folder: string): void {
+function buildModules(folder: string, scripts: string): void {
   // Links `node_modules`, because the build script opens some packages by their paths.
   const modules = join(folder, 'node_modules');
   symlinkSync(join(root, 'node_modules'), modules);
-  const script = join(folder, 'scripts/build-package.ts');
+  const script = join(folder, scripts, 'build-package.ts');
   const omittedSteps = /^ {2}\b[^;]*(\[tsc, |inCommonJs|writeCommonJsTypes)[^;]*;\n/gm;
   const remainingSteps = readFileSync(script, 'utf8').replace(omittedSteps, '');
   writeFileSync(

@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { test } from 'vitest';
+import { previousRelease } from '../../../tools/simulate/toolkit/git-history.ts';
 import { billingRoute, existingPostgres, projectId } from '../cases.ts';
 import { sentence } from '../deployment.ts';
 import { installRelease, upgradeModules } from '../released-modules.ts';
@@ -119,31 +120,35 @@ test.concurrent('the library module adds a queue, a topic and a subscription in 
   expect(await deployment.changes()).toEqual([]);
 });
 
-test.concurrent('both modules, applied with 0.6.0, plan no replacement', {
-  timeout,
-  tags: 'git-history',
-}, async (context) => {
-  const { expect } = context;
-  const { root, configure, deploymentOf } = await openProject(context);
-  installRelease(root, '0.6.0');
-  const folder = 'examples/library';
-  const deployments = [
-    configure({
-      features: { fifo: true, delay: true, keep_dedup: true },
-      routes: { billing: { ...billingRoute, topic: 'invoices' } },
-      delay: { release: 'function', draining_release: 'app_engine' },
-      queues: { count: 2, draining: 1 },
-      firestore: { name: 'functions' },
-    }),
-    deploymentOf({ name: folder, folder, variables: { project_id: projectId } }),
-  ];
-  for (const deployment of deployments)
-    expect([...(await deployment.init()), ...(await deployment.apply())]).toEqual([]);
+test.concurrent.for(['0.6.0', previousRelease] as const)(
+  'both modules, applied with %s, plan no replacement',
+  {
+    timeout,
+    tags: 'git-history',
+  },
+  async (release, context) => {
+    const { expect } = context;
+    const { root, configure, deploymentOf } = await openProject(context);
+    installRelease(root, release);
+    const folder = 'examples/library';
+    const deployments = [
+      configure({
+        features: { fifo: true, delay: true, keep_dedup: true },
+        routes: { billing: { ...billingRoute, topic: 'invoices' } },
+        delay: { release: 'function', draining_release: 'app_engine' },
+        queues: { count: 2, draining: 1 },
+        firestore: { name: 'functions' },
+      }),
+      deploymentOf({ name: folder, folder, variables: { project_id: projectId } }),
+    ];
+    for (const deployment of deployments)
+      expect([...(await deployment.init()), ...(await deployment.apply())]).toEqual([]);
 
-  upgradeModules(root);
-  for (const deployment of deployments) {
-    expect(await deployment.init()).toEqual([]);
-    const changes = await deployment.changes();
-    expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
-  }
-});
+    upgradeModules(root);
+    for (const deployment of deployments) {
+      expect(await deployment.init()).toEqual([]);
+      const changes = await deployment.changes();
+      expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
+    }
+  },
+);

@@ -3,10 +3,11 @@
  * Injects faults into workers under high load. Such workers "defer their claims": they record a
  * message's key inside the handler's transaction, instead of in a separate write before it.
  *
- * Real: Postgres and the worker processes, also those of release 0.4.0. Emulated: Pub/Sub.
+ * Real: Postgres and the worker processes, also those of the previous release. Emulated: Pub/Sub.
  */
 
 import { describe, expect, test } from 'vitest';
+import { previousRelease } from '../../../../tools/simulate/toolkit/git-history.ts';
 import { hangMs, until } from '../../../support/time/until.ts';
 import { failsOnce, type Mode, modes } from '../support/backlog/plan.ts';
 import { type Order, type Service, startService, type Worker } from '../support/backlog/service.ts';
@@ -53,14 +54,14 @@ const conflictsOf = (orders: readonly Order[]) =>
     .map((key) => ({ key, reason: 'conflict' }));
 
 describe('a worker that defers claims', { timeout: 600_000 }, () => {
-  test('beside 0.4.0, books each message once and in order through lost connections, a freeze and a kill', async () => {
+  test('beside the previous release, books each message once and in order through lost connections, a freeze and a kill', async () => {
     const service = await startService((order, n) => {
       const message = n % 97 === 50 ? { ...order, text: failsOnce } : order;
       return n % 13 === 0 ? [message, message] : [message];
     });
     const { rows, start } = service;
     const redeliver = () => Promise.all(modes.map(service.redeliver));
-    const [worker, old] = await Promise.all([start('current'), start('0.4.0')]);
+    const [worker, old] = await Promise.all([start('current'), start(previousRelease)]);
     await feedUntilSaid(service, worker, 'failing');
 
     await holdDeferredRuns(service, worker);
@@ -87,7 +88,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       await service.publish('single', held.slice(-1));
       return (await rows(oldWaits, old.name, worker.name)).length > 0;
     };
-    await until('0.4.0 meets a key of the frozen worker', offerCopy, hangMs, 100);
+    await until('the previous release meets a key of the frozen worker', offerCopy, hangMs, 100);
     const liveLeases = `SELECT FROM pubsub_toolkit.relays, json_array_elements(record::json -> 'workers') lease
       WHERE to_timestamp((lease ->> 'untilMs')::float8 / 1000) > now()`;
     await expect.poll(() => rows(liveLeases), patiently).toEqual([]);
@@ -155,7 +156,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
     expect(await service.deadLetters()).toEqual(keys.map((key) => ({ key, reason: 'attempts' })));
   });
 
-  test('leaves shortened records, in which 0.4.0 recognises duplicates and conflicts', async () => {
+  test('leaves shortened records, in which the previous release recognises duplicates and conflicts', async () => {
     const service = await startService();
     const worker = await service.start('current');
     await holdDeferredRuns(service, worker);
@@ -168,7 +169,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       ),
     ).toEqual([]);
 
-    const old = await service.start('0.4.0');
+    const old = await service.start(previousRelease);
     const changed: Order[] = [];
     for (const mode of modes) {
       const copies = service.orders[mode].filter((_, n) => n % 5 === 0);

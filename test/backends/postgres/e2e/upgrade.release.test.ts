@@ -1,12 +1,13 @@
 /** @module-tag git-history */
 /**
- * An upgrade from release 0.3.0 under load. Real: Postgres, the worker processes and both versions
- * of `migrate`. Emulated: Pub/Sub.
+ * Upgrades with full tables. Real: Postgres, the worker processes and both versions of `migrate`.
+ * Emulated: Pub/Sub.
  */
 
 import pg from 'pg';
 import { expect, onTestFinished, test } from 'vitest';
 import { startEmulator } from '../../../../src/entry/emulator.ts';
+import { previousRelease } from '../../../../tools/simulate/toolkit/git-history.ts';
 import { pubsubClient } from '../../../support/clients/targets.ts';
 import type { Version } from '../../../support/processes/built-versions.ts';
 import { searchSize, seed } from '../../../support/runner/seed.ts';
@@ -39,7 +40,7 @@ import {
 const rowCount = searchSize({ usual: 20_000, search: 1_000_000 });
 const deployments: readonly (readonly [title: string, version: Version])[] = [
   ['upgrade', 'current'],
-  ['rollback', '0.3.0'],
+  ['rollback', previousRelease],
   ...searchSize({ usual: [], search: [['second upgrade', 'current'] as const] }),
 ];
 const longestWaitMs = 1_000;
@@ -103,8 +104,8 @@ test('the ledger shows a lost, a repeated, an unexpected and a reordered message
 });
 
 /**
- * Runs `work` while a reader holds the locks of pg_dump. The service reads every table meanwhile,
- * including those that a worker reads only at startup.
+ * Runs `work` while a reader holds the locks of pg_dump. Meanwhile, the service reads every table,
+ * including those that a worker reads only at startup, and takes a writer's lock where it may.
  */
 async function behindDump(
   { owner, serviceUrl }: WatchedPostgres,
@@ -116,6 +117,11 @@ async function behindDump(
   const tables = rows.map(({ tablename }) => `pubsub_toolkit.${tablename}`);
   const service = new pg.Client({ connectionString: serviceUrl, application_name: 'reader' });
   await service.connect();
+  const writable = await service.query(
+    "SELECT name FROM unnest($1::text[]) name WHERE has_table_privilege(name, 'DELETE')",
+    [tables],
+  );
+  expect(writable.rows).not.toEqual([]);
   const dump = await owner.connect();
   await dump.query(
     `BEGIN ISOLATION LEVEL REPEATABLE READ; LOCK ${tables.join(', ')} IN ACCESS SHARE MODE; SELECT`,
@@ -123,6 +129,7 @@ async function behindDump(
   let hasEnded = false;
   const read = async () => {
     for (const table of tables) await service.query(`SELECT FROM ${table} LIMIT 1`);
+    for (const { name } of writable.rows) await service.query(`DELETE FROM ${name} WHERE false`);
     return hasEnded;
   };
   await Promise.all([
@@ -158,9 +165,8 @@ function observations() {
   return { slow, logged, onReport };
 }
 
-test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and block no statement for a second', {
-  timeout: 900_000,
-}, async () => {
+/** Starts two workers of `first` on full tables that this version has written, under load. */
+async function startFleet(first: Version) {
   const database = await watchedPostgres({ shared_buffers: '512MB', max_wal_size: '4GB' });
   const { owner } = database;
   const rows = async (text: string) => (await owner.query(text)).rows;
@@ -191,12 +197,11 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
     [stepBeganMs, bookedBefore] = [nowMs, booked];
   };
 
-  // Version 0.3.0 creates the schema, and writes the rows that the test later copies to fill the
-  // tables.
-  await migrate('0.3.0').done;
+  // The first version creates the schema, and writes the rows that are copied to fill the tables.
+  await migrate(first).done;
   await owner.query(ledgerTables);
   await database.grant();
-  let [older, newer] = await Promise.all([start('0.3.0'), start('0.3.0')]);
+  let [older, newer] = await Promise.all([start(first), start(first)]);
   await older.tell('seed');
   await expect.poll(bookings).toBe(2 * consumers.length);
   await untilAcked(emulator, projectId, ...consumers);
@@ -258,78 +263,127 @@ test('an upgrade from 0.3.0 and a rollback lose, repeat and reorder nothing, and
     );
   }
 
+  /** Checks every booking, once the workers have finished all messages. */
+  async function expectDrained() {
+    await tellAll('rest');
+    const isFinished = async () =>
+      consumers.every(
+        (name) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) === 0,
+      ) && (await ledgerFaults(owner, consumers)).lost.length === 0;
+    // A timeout is not thrown here, because the assertions below show what is missing.
+    const hasFinished = await until('all is booked', isFinished, 150_000, 500).then(
+      () => true,
+      () => false,
+    );
+    await endStep('draining');
+
+    const [waits, errors] = [await database.lockWaits(), await database.errors()];
+    const crossings = slow.flatMap(({ worker: { version }, stream, copiedTo }) =>
+      [...copiedTo].some((other) => other.version !== version)
+        ? `${version} ${stream ? 'with' : 'without'} a stream`
+        : [],
+    );
+    const handovers = await rows(`SELECT FROM ledger a JOIN ledger b USING (consumer, stream)
+    WHERE b.predecessors = a.predecessors + 1 AND split_part(a.worker, ' ', 1) <> split_part(b.worker, ' ', 1)`);
+    figures.push(
+      `${(await rows('SELECT FROM orders')).length} messages, ${await bookings()} bookings, ${handovers.length} handovers of a stream between the versions`,
+      `${slow.length} slow handlers; with a duplicate at the other version: ${tally(crossings)}`,
+      `${waits.length} lock waits over ${shortestLoggedWaitMs} ms; the longest:`,
+      ...waits
+        .slice(0, 3)
+        .map(
+          ({ ms, application, statement: text }) =>
+            `  ${ms} ms, ${application}: ${text.slice(0, 120)}`,
+        ),
+      `errors on the server: ${tally(errors)}`,
+      `logged: ${tally(logged.map(({ worker, text }) => `${text} (${worker.version})`))}`,
+    );
+    expect.soft(await ledgerFaults(owner, consumers)).toEqual(noFaults);
+    expect.soft(hasFinished).toBe(true);
+    expect.soft(tooLong(waits)).toEqual([]);
+    expect.soft(errors.filter((text) => text.includes('deadlock'))).toEqual([]);
+    expect.soft(logged.filter(({ level }) => level === 'error')).toEqual([]);
+    expect.soft(await rows('SELECT key, reason FROM pubsub_toolkit.dead_letters_view')).toEqual([]);
+    expect.soft(handovers.length).toBeGreaterThan(0);
+    return { crossings: new Set(crossings).size, longWaits: tooLong(waits).length };
+  }
+
+  return {
+    database,
+    rows,
+    migrate,
+    figures,
+    endStep,
+    tellAll,
+    replaceOldest,
+    runSlowHandlers,
+    expectDrained,
+    stopAll: () => Promise.all([older.stop(), newer.stop()]),
+    async startAll(version: Version) {
+      [older, newer] = await Promise.all([start(version), start(version)]);
+      await tellAll('publish');
+    },
+    async untilBooked(count: number) {
+      const before = await bookings();
+      await expect.poll(bookings, { interval: 200 }).toBeGreaterThan(before + count);
+    },
+  };
+}
+
+const timeout = 900_000;
+
+test('the data of 0.3.0 is migrated without blocking a statement for a second, and nothing is lost, repeated or reordered', {
+  timeout,
+}, async () => {
+  const fleet = await startFleet('0.3.0');
+  const { database, endStep } = fleet;
+  await fleet.untilBooked(40);
+  await fleet.stopAll();
+  await endStep('0.3.0 alone');
+
   await behindDump(database, async (endDump) => {
-    const { lines, done } = migrate('current');
+    const { lines, done } = fleet.migrate('current');
     await until('the migration waits', () => lines.some((line) => line.includes('waiting for')));
-    await replaceOldest('0.3.0');
+    // Long enough for a statement that queues behind the migration to exceed the limit.
+    await database.owner.query('SELECT pg_sleep(1.2)');
     await endDump();
     await done;
   });
-  expect(await rows('SELECT name FROM pubsub_toolkit.schema_changes')).not.toEqual([]);
-  expect(tooLong(await database.lockWaits())).toEqual([]);
+  expect(await fleet.rows('SELECT name FROM pubsub_toolkit.schema_changes')).not.toEqual([]);
   await endStep('migration behind a dump');
 
+  await fleet.startAll('current');
+  await fleet.runSlowHandlers();
+  await endStep('current alone');
+  await fleet.expectDrained();
+  await fleet.stopAll();
+});
+
+test(`a rolling upgrade from ${previousRelease} and a rollback lose, repeat and reorder nothing, and block no statement for a second`, {
+  timeout,
+}, async () => {
+  const fleet = await startFleet(previousRelease);
+  const { database, endStep } = fleet;
   for (const [title, version] of deployments) {
     // A rollback repeats the old deployment, including its migration.
-    if (version === '0.3.0') await migrate(version).done;
-    await replaceOldest(version);
-    await runSlowHandlers();
+    await fleet.migrate(version).done;
+    await fleet.replaceOldest(version);
+    await fleet.runSlowHandlers();
     await endStep(`${title}, both versions`);
-    await replaceOldest(version);
-    const before = await bookings();
-    await expect.poll(bookings, { interval: 200 }).toBeGreaterThan(before + 40);
+    await fleet.replaceOldest(version);
+    await fleet.untilBooked(40);
     await endStep(`${title}, ${version} alone`);
   }
-
-  await tellAll('rest');
-  const isFinished = async () =>
-    consumers.every(
-      (name) => emulator.pubsub.backlog(`projects/${projectId}/subscriptions/${name}`) === 0,
-    ) && (await ledgerFaults(owner, consumers)).lost.length === 0;
-  // A timeout is not thrown here, because the assertions below show what is missing.
-  const hasFinished = await until('all is booked', isFinished, 150_000, 500).then(
-    () => true,
-    () => false,
-  );
-  await endStep('draining');
-
-  const [waits, errors] = [await database.lockWaits(), await database.errors()];
-  const crossings = slow.flatMap(({ worker: { version }, stream, copiedTo }) =>
-    [...copiedTo].some((other) => other.version !== version)
-      ? `${version} ${stream ? 'with' : 'without'} a stream`
-      : [],
-  );
-  const handovers = await rows(`SELECT FROM ledger a JOIN ledger b USING (consumer, stream)
-    WHERE b.predecessors = a.predecessors + 1 AND split_part(a.worker, ' ', 1) <> split_part(b.worker, ' ', 1)`);
-  figures.push(
-    `${(await rows('SELECT FROM orders')).length} messages, ${await bookings()} bookings, ${handovers.length} handovers of a stream between the versions`,
-    `${slow.length} slow handlers; with a duplicate at the other version: ${tally(crossings)}`,
-    `${waits.length} lock waits over ${shortestLoggedWaitMs} ms; the longest:`,
-    ...waits
-      .slice(0, 3)
-      .map(
-        ({ ms, application, statement: text }) =>
-          `  ${ms} ms, ${application}: ${text.slice(0, 120)}`,
-      ),
-    `errors on the server: ${tally(errors)}`,
-    `logged: ${tally(logged.map(({ worker, text }) => `${text} (${worker.version})`))}`,
-  );
-  expect.soft(await ledgerFaults(owner, consumers)).toEqual(noFaults);
-  expect.soft(hasFinished).toBe(true);
-  expect.soft(tooLong(waits)).toEqual([]);
-  expect.soft(errors.filter((text) => text.includes('deadlock'))).toEqual([]);
-  expect.soft(logged.filter(({ level }) => level === 'error')).toEqual([]);
-  expect.soft(await rows('SELECT key, reason FROM pubsub_toolkit.dead_letters_view')).toEqual([]);
-  expect.soft(new Set(crossings).size).toBe(4);
-  expect.soft(handovers.length).toBeGreaterThan(0);
+  const { crossings, longWaits } = await fleet.expectDrained();
+  expect.soft(crossings).toBe(4);
 
   // A control: checks that the measurement of lock waits does detect a migration that blocks the
   // workers.
-  await blockWith(owner, 'ALTER TABLE pubsub_toolkit.streams ADD blocking integer', () =>
-    tellAll('publish'),
+  await blockWith(database.owner, 'ALTER TABLE pubsub_toolkit.streams ADD blocking integer', () =>
+    fleet.tellAll('publish'),
   );
-  await Promise.all([older.stop(), newer.stop()]);
-  const blocked = tooLong(await database.lockWaits());
-  figures.push(`control, a blocking ALTER TABLE: ${blocked.length} waits over ${longestWaitMs} ms`);
-  expect(blocked.length).toBeGreaterThan(tooLong(waits).length);
+  await fleet.stopAll();
+  const blocked = tooLong(await database.lockWaits()).length;
+  fleet.figures.push(`control, a blocking ALTER TABLE: ${blocked} waits over ${longestWaitMs} ms`);
+  expect(blocked).toBeGreaterThan(longWaits);
 });

@@ -123,8 +123,7 @@ const commands: Record<Command, () => void> = {
   },
 };
 
-if (plan.name.startsWith('current') && !isEager)
-  throw new Error('the comparison with busyCommits was not found in the build');
+if (!isEager) throw new Error('the comparison with busyCommits was not found in the build');
 report({ said: 'ready' });
 for await (const command of createInterface({ input: process.stdin }))
   commands[command as Command]();
