@@ -16,6 +16,7 @@ import type {
 } from '../shared/failures/redrive/subscription.ts';
 import type { RetryNowRequest, RetryNowResult } from '../shared/failures/retries/decide-now.ts';
 import { type Cursor, cursorKeyOf, type StartAt } from '../shared/fifo/cursor.ts';
+import { decodingCursors } from '../shared/fifo/decode.ts';
 import type { RegisteredSubscription, Registry } from '../shared/registry/registry.ts';
 import { readDeadLetterBody } from './dead-letters/body.ts';
 import { checkDeadLetterProject } from './dead-letters/check-project.ts';
@@ -337,7 +338,7 @@ export function operatorOf(runtime: OperatorParts): Operator {
         streamCommandsOf(withRegistryReadOnce(runtime), delays, running).run(...call),
       sharedListing: async () => ({ store: listingBlockedOnce((await store()).cursors) }),
       cursor: async ({ consumer, stream }) =>
-        (await store()).cursors.get(cursorKeyOf(consumer, stream)),
+        decodingCursors((await store()).cursors).get(cursorKeyOf(consumer, stream)),
       commandsAt: async (consumer, seen, parts) =>
         streams.commands(consumer, {
           ...parts,

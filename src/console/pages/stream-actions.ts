@@ -3,7 +3,7 @@ import { NoDeadLetterTopic } from '../../runtime/context/dead-letters.ts';
 import { invalid, malformed } from '../../shared/core/errors.ts';
 import type { Log, Stored } from '../../shared/core/ports.ts';
 import { pause } from '../../shared/core/time.ts';
-import { type Cursor, cursorOf, freshCursor } from '../../shared/fifo/cursor.ts';
+import { type Cursor, freshCursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 
@@ -204,11 +204,8 @@ async function run(
   return { outcome, isSent };
 }
 
-function streamStateOf(
-  current: Stored<Cursor> | undefined,
-  { stream, version }: Shown,
-): StreamState {
-  const cursor = current ? cursorOf(current.record, `of stream ${stream}`) : freshCursor(0, 1);
+function streamStateOf(current: Stored<Cursor> | undefined, { version }: Shown): StreamState {
+  const cursor = current?.record ?? freshCursor(0, 1);
   const isHeld = streamLeaseRemainingMs(current) > 0;
   // An operator's command locks a stream without a delivery (`by` is 0) and without starting a
   // handler (`started` is 0). The background sweep also has `by` at 0, but sets `started`.

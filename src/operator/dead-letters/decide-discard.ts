@@ -1,8 +1,9 @@
 import type { Message } from '../../shared/core/message.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
+import { isGivenUp } from '../../shared/dedup/record.ts';
 import { decideResend } from '../../shared/dedup/redrive.ts';
-import { isGivenUp, markedGivenUp } from '../../shared/dedup/retrying.ts';
+import { markedGivenUp } from '../../shared/dedup/retrying.ts';
 import { isSameNumber } from '../../shared/dedup/verdicts.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import type { Removed } from '../../shared/failures/removed/decide.ts';

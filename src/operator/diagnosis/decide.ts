@@ -5,11 +5,18 @@ import type { SequenceRef } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { QueueState, Stored } from '../../shared/core/ports.ts';
 import { type DedupRecord, reopeningOf } from '../../shared/dedup/decide.ts';
-import { isGivenUp, lastFailureOf, redeliveryMs, retryAtOf } from '../../shared/dedup/retrying.ts';
+import { isGivenUp, lastFailureOf } from '../../shared/dedup/record.ts';
+import { redeliveryMs, retryAtOf } from '../../shared/dedup/retrying.ts';
 import { becameDeadLetter, isActive } from '../../shared/delay/decide.ts';
 import { retryNowRefusalOf } from '../../shared/failures/retries/decide-now.ts';
 import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
-import { type Blocked, type Cursor, failedPublishOf, originOf } from '../../shared/fifo/cursor.ts';
+import {
+  type Blocked,
+  type Cursor,
+  failedPublishOf,
+  originOf,
+  triedOf,
+} from '../../shared/fifo/cursor.ts';
 import { restOfWaitMs, streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { isAwaitingRedelivery, streamRetryAtMs, triedMs } from '../../shared/fifo/decide-state.ts';
 import { lateUntilMs } from '../../shared/fifo/gaps/decide-missing.ts';
@@ -176,7 +183,7 @@ function ofCursor(
 ): Finding | undefined {
   const { run, limits, nowMs } = facts;
   const { blocked, attempts, last, runId, leaseMs, started } = cursor.record;
-  const tried = cursor.record.tried?.seq === last + 1 ? cursor.record.tried : undefined;
+  const tried = triedOf(cursor.record);
   const failure = tried?.failure ?? (run && lastFailureOf(run.record));
   // Protection: a diagnosis detects a run that holds its stream.
   if (streamLeaseRemainingMs(cursor) > 0) {

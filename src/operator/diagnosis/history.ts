@@ -2,7 +2,7 @@ import type { DelayRow, EntryRow, Written } from '../../shared/backends/store/in
 import type { SequenceRef } from '../../shared/core/message.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
-import { lastFailureOf } from '../../shared/dedup/retrying.ts';
+import { lastFailureOf } from '../../shared/dedup/record.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { passedBy } from './decide.ts';
 

@@ -8,7 +8,8 @@ import { rethrowUnless } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import { type Cursor, cursorKeyOf, cursorOf } from '../../shared/fifo/cursor.ts';
+import { type Cursor, cursorKeyOf } from '../../shared/fifo/cursor.ts';
+import { decodeCursor } from '../../shared/fifo/decode.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { asideNameOf, isAsideName, publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { diagnose, nextOf, seesPublisher } from './decide.ts';
@@ -29,8 +30,7 @@ export type Head = StreamFacts & {
 export const checkedCursor = (
   row: CursorRow | undefined,
   { consumer, stream }: ConsumerStream,
-): Stored<Cursor> | undefined =>
-  row && { ...row, record: cursorOf(row.record, cursorKeyOf(consumer, stream)) };
+): Stored<Cursor> | undefined => row && decodeCursor(row, cursorKeyOf(consumer, stream));
 
 /** A cursor that this version cannot read must not hide the others. */
 export function unlessUnreadable(error: unknown): undefined {

@@ -1,7 +1,7 @@
 import type { DelayRow, EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
-import { isGivenUp } from '../../shared/dedup/retrying.ts';
+import { isGivenUp } from '../../shared/dedup/record.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { diagnose, passedBy } from './decide.ts';
 import { type ReplayOfMessage, replayOfMessage, subscriptionOf } from './decide-covering-replay.ts';

@@ -4,7 +4,8 @@ import type {
   StoredRetryRow,
 } from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
-import { lastFailureOf, redeliveryMs } from '../../shared/dedup/retrying.ts';
+import { lastFailureOf } from '../../shared/dedup/record.ts';
+import { redeliveryMs } from '../../shared/dedup/retrying.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from './decide.ts';
 import type { Reading } from './reading.ts';

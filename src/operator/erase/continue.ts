@@ -6,7 +6,8 @@ import { waitFor } from '../../shared/core/wait.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import type { WaitParts } from '../../shared/failures/retries/parts.ts';
 import { recordTimer, updateRetry } from '../../shared/failures/retries/record.ts';
-import { type Cursor, cursorOf } from '../../shared/fifo/cursor.ts';
+import type { Cursor } from '../../shared/fifo/cursor.ts';
+import { decodeCursor } from '../../shared/fifo/decode.ts';
 import { afterIds, type Listed } from '../../shared/fifo/retention/stream-records.ts';
 import { originPrefixOf, publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { erasedCursor } from './decide.ts';
@@ -63,7 +64,7 @@ export async function eraseInCursors(
       consumerIn(id),
       decodeName(id.slice(id.indexOf('~') + 1)),
     ];
-    const cursor = cursorOf(listed.record, id);
+    const cursor = decodeCursor(listed, id).record;
     marks?.noteCursor(listed, stream);
     const { epoch } = cursor;
     const isErased = (sequence: number) =>

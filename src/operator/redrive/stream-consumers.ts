@@ -5,14 +5,15 @@ import {
   fullTopicName,
   type SequenceRef,
 } from '../../shared/core/message.ts';
-import { isGivenUp } from '../../shared/dedup/retrying.ts';
+import { isGivenUp } from '../../shared/dedup/record.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import {
   type DeadLetterInfo,
   divertingSubscriptionOf,
 } from '../../shared/failures/redrive/parse.ts';
 import { arrivalOf } from '../../shared/fifo/arrival.ts';
-import { type Cursor, cursorIn, cursorKeyOf, isBefore } from '../../shared/fifo/cursor.ts';
+import { type Cursor, cursorKeyOf, isBefore } from '../../shared/fifo/cursor.ts';
+import { decodingCursors } from '../../shared/fifo/decode.ts';
 import { decideTurn } from '../../shared/fifo/reconcile/decide.ts';
 import { rewindOf } from '../../shared/fifo/replay/rewind.ts';
 import { cursorNamesOf } from '../../shared/fifo/stream-names.ts';
@@ -86,12 +87,12 @@ export function createStreamConsumers(context: RuntimeContext, parts: StreamCons
     const { cursors } = await context.store();
     const arrival = arrivalOf(deadLetter.message, { epoch: ref.epoch, seq: ref.sequence });
     for (const stream of cursorNamesOf(deadLetter.message, ref.stream).toReversed()) {
-      const stored = await cursors.get(cursorKeyOf(consumer, stream));
+      const stored = await decodingCursors(cursors).get(cursorKeyOf(consumer, stream));
       if (!stored) continue;
       const turn = decideTurn(stored, arrival);
       return {
         stream,
-        cursor: cursorIn(stored, stream),
+        cursor: stored.record,
         drops: turn.kind === 'ack' && !turn.letter,
       };
     }

@@ -3,6 +3,7 @@ import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
+import { decodingCursors } from '../../shared/fifo/decode.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { confirmNewEpoch } from '../../shared/fifo/restore/epochs.ts';
 import type { StreamCommands } from '../streams/runtime-commands.ts';
@@ -35,7 +36,7 @@ export async function resumeAfterRestore(
 
   const continueIn = async (epoch: number, name: ConsumerStream): Promise<void> => {
     const { system, log } = parts;
-    const cursors = withStoreTimeouts(store.cursors, system.clock, storeTimeoutMs);
+    const cursors = decodingCursors(withStoreTimeouts(store.cursors, system.clock, storeTimeoutMs));
     const first = await confirmNewEpoch({ store: cursors, system, storeTimeoutMs }, name, epoch);
     if (first === 'later')
       refused.push({

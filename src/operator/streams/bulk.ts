@@ -1,7 +1,7 @@
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Clock, Stored } from '../../shared/core/ports.ts';
 import { forEachConcurrently, pause } from '../../shared/core/time.ts';
-import { type Cursor, cursorIn, resumed } from '../../shared/fifo/cursor.ts';
+import { type Cursor, resumed } from '../../shared/fifo/cursor.ts';
 import { readCursor } from '../../shared/fifo/cursor-access.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import type { BlockedStream } from '../diagnosis/decide-blocked.ts';
@@ -89,7 +89,7 @@ export async function runBulk(
     const changes = changesOf(consumer);
     const current = await changes.readCursor(stream);
     if (!current) return { kind: 'moved' };
-    const cursor = cursorIn(current, stream);
+    const cursor = current.record;
     const obstacle = obstacleOf({ verb, force }, listed, cursor, streamLeaseRemainingMs(current));
     if (obstacle) return { kind: obstacle };
     if (dryRun) return { kind: 'changed' };

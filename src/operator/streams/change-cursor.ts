@@ -6,7 +6,6 @@ import { settledPut, versionOrAbsent } from '../../shared/core/records.ts';
 import {
   type Cursor,
   commandedAt,
-  cursorIn,
   cursorKeyOf,
   freshCursor,
   skippedNext,
@@ -83,7 +82,7 @@ export async function changeCursor(
   const key = cursorKeyOf(consumer, stream);
   if (!current && (await holdsAsideMessages(context, stream)))
     return `${stream} holds messages that were set aside after a restore, and has no cursor; they run by themselves in stream ${cursorNameOf(stream)}`;
-  const before = current && cursorIn(current, stream);
+  const before = current?.record;
   const heldMs = streamLeaseRemainingMs(current);
   // Protection: a command does not change a stream that is held.
   if (heldMs > 0 && !force)

@@ -4,7 +4,6 @@ import { attribute, streamSourceOf } from '../../shared/core/message.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import {
   type Cursor,
-  cursorIn,
   freshCursor,
   inEpoch,
   placedAt,
@@ -123,7 +122,7 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const unparkedNext = async (stream: string): Promise<Stored<Cursor> | undefined> => {
     const current = await readCursor(context, stream);
     if (!current) return undefined;
-    const record = cursorIn(current, stream);
+    const record = current.record;
     const { parked } = await readParked(context, {
       consumer,
       stream,

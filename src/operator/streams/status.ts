@@ -5,13 +5,14 @@ import { forEachConcurrently } from '../../shared/core/time.ts';
 import {
   type Blocked,
   type Cursor,
-  cursorIn,
+  cursorKeyOf,
   failedPublishOf,
   freshCursor,
 } from '../../shared/fifo/cursor.ts';
 import { readCursor } from '../../shared/fifo/cursor-access.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { streamRetryAtMs, streamState, triedMs } from '../../shared/fifo/decide-state.ts';
+import { decodeCursor } from '../../shared/fifo/decode.ts';
 import type { StreamPosition } from '../../shared/fifo/store.ts';
 import type { CommandContext } from './context.ts';
 
@@ -83,7 +84,7 @@ export function createStatusReader(context: CommandContext) {
       store.waiting(consumer, stream),
       store.lowest(consumer, stream),
     ]);
-    const cursor = current ? cursorIn(current, stream) : freshCursor(0, 1);
+    const cursor = current?.record ?? freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
     const retryAtMs = current && streamRetryAtMs(current);
     const lowestParked = lowest
@@ -160,7 +161,9 @@ export function createStatusReader(context: CommandContext) {
       const streams: StreamStatus[] = [];
       for (let from = 0; from < found.length; from += streamsAtOnce) {
         const some = found.slice(from, from + streamsAtOnce);
-        const statuses = some.map(({ stream, cursor }) => statusOf(stream, cursor).then(diagnosed));
+        const statuses = some.map(({ stream, cursor }) =>
+          statusOf(stream, decodeCursor(cursor, cursorKeyOf(consumer, stream))).then(diagnosed),
+        );
         streams.push(...(await Promise.all(statuses)));
       }
       return [...streams.filter((status) => !continuesByItself(status)), ...(await stuck())];

@@ -1,6 +1,6 @@
 import type { Failure } from '../core/errors.ts';
-import { checkedKey, hash, type SequenceRef } from '../core/message.ts';
-import type { PayloadRef, Stored, Version } from '../core/ports.ts';
+import { checkedKey, hash } from '../core/message.ts';
+import type { Stored, Version } from '../core/ports.ts';
 import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
 import {
@@ -13,105 +13,10 @@ import {
   withoutCrashes,
   withPhase,
 } from '../execution/decide.ts';
-import type { Phase, Phased } from '../execution/job.ts';
+import type { Phase } from '../execution/job.ts';
+import { type DedupRecord, decodeRecord, type Retrying, type Unreadable } from './record.ts';
 
-/**
- * The dedup record of one message for one consumer (**wire**). Timestamps end in `Ms` here and are
- * stored in the store's native form.
- */
-export type DedupRecord = Phased & {
-  /** The format version. */
-  readonly v: 1;
-  readonly rev: number;
-  readonly state: 'running' | 'done' | 'failed';
-  readonly runId: string;
-  readonly attempts: number;
-  readonly leaseMs: number;
-  /** How long a finished record stays valid after its last write. */
-  readonly ttlMs: number;
-  readonly key: string;
-  readonly fingerprint: string;
-  /**
-   * The fingerprint of the message that an operator replaced with this one. Copies of the replaced
-   * message remain duplicates.
-   */
-  readonly supersedes: string | null;
-  /**
-   * The earlier values of `supersedes`, and the fingerprints of crashed runs that an accepted
-   * conflict has displaced. Copies of those messages are conflicts.
-   */
-  readonly formerSupersedes?: readonly string[];
-  readonly seqRef: SequenceRef | null;
-  /** The message id of the latest run; empty for work without a message. */
-  readonly messageId: string;
-  /**
-   * The id from the first publish, before any forwarding. With `messageId` it shows whether a
-   * duplicate came from Pub/Sub, the publisher or a forwarding hop.
-   */
-  readonly originId: string;
-  readonly firstSeenAtMs: number;
-  /** The handler's return value, as encoded by `encodeResult`; `null` if it was not stored. */
-  readonly result: string | null;
-  /**
-   * The latest failure. A failure before `firstSeenAtMs` is left over from an expired record with
-   * the same key.
-   */
-  readonly failure?: Failure & { readonly failedAtMs: number };
-  /**
-   * A retry delay. It applies only while the record is at revision `rev`, so any later write
-   * cancels it.
-   */
-  readonly wait?: Wait & { readonly rev: number };
-  /**
-   * Set when the message is dead-lettered (see `isGivenUp`). Later runs write `null`, which
-   * shows that the key may have a dead letter, or a discarded message.
-   */
-  readonly givenUp?: true | null;
-  /**
-   * Written by a run that failed or asked for a wait; `null` if no attempt follows. See
-   * `isRetrying`.
-   */
-  readonly retrying?: Retrying | null;
-  /**
-   * When the latest attempt began, by its worker's clock. Absent for the first one, which began at
-   * `firstSeenAtMs`.
-   */
-  readonly startedAtMs?: number;
-  /** Set once a replay has reopened the record; see `reopeningOf`. */
-  readonly replay?: {
-    readonly atMs: number;
-    readonly untilMs: number;
-    /** False if the message had been given up. */
-    readonly wasDone: boolean;
-    /** If this differs from `firstSeenAtMs`, the field is left over from an expired record. */
-    readonly seenMs: number;
-  };
-  /** Stored with the details of a failure, so that `erase` finds them. */
-  readonly orderingKey?: string;
-  /** The process of a long run, for an operator: host name and pid, and the Cloud Run revision. */
-  readonly process?: string;
-};
-
-/** How tools find a message that waits for its next attempt, and run it early (**wire**). */
-export type Retrying = {
-  readonly consumer: string;
-  /** Spreads the index on `untilAtMs`, whose values grow. */
-  readonly shard: number;
-  /**
-   * The time by which the message should have run again, unless its service is down or Pub/Sub has
-   * dropped it.
-   */
-  readonly untilAtMs: number;
-  /**
-   * The short name of the subscription that can run it on request: from a stored retry, or else
-   * from `copy`.
-   */
-  readonly subscription?: string;
-  /** A copy of a message that waits in Pub/Sub's back-off. */
-  readonly copy?: PayloadRef;
-  /** Its next delivery makes it a dead letter. */
-  readonly isExhausted?: true;
-};
+export type { DedupRecord, Retrying };
 
 /** What all claims of a consumer's layers share. */
 export type ClaimScope = {
@@ -164,8 +69,7 @@ export type ClaimDecision =
   | { readonly kind: 'exhausted'; readonly record: DedupRecord }
   /** A run with external side effects crashed and must be reconciled. */
   | { readonly kind: 'abandoned'; readonly record: DedupRecord }
-  /** The record has an unsupported format, which `found` describes. */
-  | { readonly kind: 'unreadable'; readonly found: string };
+  | Unreadable;
 
 export const isDuplicateOrConflict = <Decision extends { readonly kind: string }>(
   decision: Decision,
@@ -189,24 +93,21 @@ export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boole
 /**
  * Decides whether this delivery runs (protocol 1.2):
  * `decideClaim(await store.get(id), claim).kind === 'run'`.
- * @param current the stored record; `writtenAtMs` and `nowMs` must come from the same read and use
+ * @param stored its `writtenAtMs` and `nowMs` must come from the same read and use
  * the store's clock
  */
-export function decideClaim(current: Stored<DedupRecord> | undefined, claim: Claim): ClaimDecision {
-  if (!current) return { kind: 'run', write: running(claim, undefined, 1) };
+export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Claim): ClaimDecision {
+  if (!stored) return { kind: 'run', write: running(claim, undefined, 1) };
+  const current = decodeRecord(stored);
+  if ('found' in current) return current;
   const { record } = current;
-  const found = formatFault(record);
-  if (found !== undefined) return { kind: 'unreadable', found };
   // Protection: a record is valid until its TTL expires.
   const isOver = record.state !== 'running' && !isWithinTtl(current);
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
   if (wasReplacedEarlier(record, claim)) return { kind: 'conflict', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
-  const isGivenUp =
-    record.state === 'failed'
-      ? record.givenUp || record.retrying === null
-      : record.givenUp && record.leaseMs === 0;
+  const isGivenUp = record.givenUp || (record.state === 'failed' && record.retrying === null);
   const isCorrected = isGivenUp && record.attempts > 0 && !isSameContent(record, claim);
   if (isCorrected && (record.state === 'failed' || claim.effects === 'internal'))
     return {
@@ -281,8 +182,7 @@ function waitingIn(
 /**
  * The lease of a claim. If a row lock protects the handler, the lease only covers the wait for its
  * transaction, so a crash is noticed soon. A last attempt keeps the full lease, because a lease
- * that expires by accident would give its message up. Version 0.3.0 gives a message up without a
- * write, so the row lock would not stop that version.
+ * that expires by accident would give its message up.
  * @param unlockedMs see `RowLocks`
  */
 export const claimLeaseMs = (
@@ -349,13 +249,12 @@ export function decideSender(
 }
 
 /** The write that restarts the TTL of a finished record, once half of that TTL has passed. */
-export function decideExtension({
-  record,
-  writtenAtMs,
-  nowMs,
-}: Stored<DedupRecord>): DedupRecord | undefined {
+export function decideExtension(stored: Stored<DedupRecord>): DedupRecord | undefined {
+  const current = decodeRecord(stored);
+  if ('found' in current) return undefined;
+  const { record, writtenAtMs, nowMs } = current;
   const age = (nowMs - writtenAtMs) / record.ttlMs;
-  const isDone = record.state === 'done' && formatFault(record) === undefined;
+  const isDone = record.state === 'done';
   return isDone && age >= 0.5 && age < 1 ? { ...record, rev: record.rev + 1 } : undefined;
 }
 
@@ -426,20 +325,6 @@ const carriedOver = (
  */
 export const effectKeyOf = ({ key, fingerprint, supersedes }: DedupRecord): string =>
   supersedes === null ? key : checkedKey(`${key}~${hash(fingerprint).slice(0, 16)}`, 'the key');
-
-const states: readonly unknown[] = ['running', 'done', 'failed'];
-const wholeFields = ['rev', 'attempts', 'leaseMs', 'ttlMs'] as const;
-const textFields = ['runId', 'key', 'fingerprint'] as const;
-const unfit = 'format 1 with missing fields';
-
-/** Validates a stored record, which may have been written by another version or another program. */
-export function formatFault(record: DedupRecord): string | undefined {
-  const fields: { readonly [Name in keyof DedupRecord]?: unknown } = record;
-  if (fields.v !== 1) return `format ${typeof fields.v === 'number' ? fields.v : 'unknown'}`;
-  for (const name of wholeFields) if (!Number.isInteger(fields[name])) return unfit;
-  for (const name of textFields) if (typeof fields[name] !== 'string') return unfit;
-  return states.includes(fields.state) ? undefined : unfit;
-}
 
 /** Why a delivery is a duplicate: which part of the system made the second copy. */
 type DuplicateKind = 'redelivery' | 'publisher_retry' | 'hop';

@@ -2,7 +2,7 @@ import { logFailure } from '../core/log-failure.ts';
 import type { Log } from '../core/ports.ts';
 import { type StoreParts, settledGet } from '../core/records.ts';
 import { withTimeout } from '../core/time.ts';
-import { type DedupRecord, formatFault } from './decide.ts';
+import type { DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import { markedGivenUp } from './retrying.ts';
 
@@ -34,7 +34,7 @@ export async function markingGivenUp<T>(
   const read = async () => {
     const id = await idOf();
     const current = await settledGet({ ...given, storeTimeoutMs: markTimeoutMs }, id);
-    return current && formatFault(current.record) === undefined ? { id, current } : undefined;
+    return current && { id, current };
   };
   const found = await bounded(read());
   const result = await storeDeadLetter();

@@ -5,7 +5,7 @@ import { firstRev, versionOrAbsent } from '../core/records.ts';
 import type { Job } from '../execution/job.ts';
 import type { DedupRecord } from './decide.ts';
 import type { LongRun } from './long-runs.ts';
-import { isGivenUp } from './retrying.ts';
+import { isGivenUp } from './record.ts';
 import { dedupIdOf } from './run.ts';
 
 // A transactional handler in a stream is invisible until it commits, and its dedup record is

@@ -3,12 +3,12 @@ import {
   anyContent,
   type Content,
   type DedupRecord,
-  formatFault,
   isReplaced,
   isSameContent,
   leaseLeftMs,
   reopeningOf,
 } from './decide.ts';
+import { decodeRecord, type Unreadable } from './record.ts';
 
 /**
  * An operator's decision on a dead letter: run its message (`accept-new`), or keep the stored
@@ -24,20 +24,19 @@ type RedriveDecision =
   /** The record is already in the requested state. */
   | { readonly kind: 'settled' }
   | { readonly kind: 'busy'; readonly retryAfterMs: number }
-  | { readonly kind: 'unreadable'; readonly found: string };
+  | Unreadable;
 
 /**
  * Decides how a redrive changes the dedup record of a dead letter. The operation is idempotent:
  * `decideRedrive(await store.get(id), { runId, as: 'accept-new', fingerprint })`.
  */
 export function decideRedrive(
-  current: Stored<DedupRecord> | undefined,
+  stored: Stored<DedupRecord> | undefined,
   { runId, as, ...content }: Content & { readonly runId: string; readonly as: Redrive },
 ): RedriveDecision {
-  if (!current) return { kind: as === 'accept-new' ? 'publish' : 'settled' };
-  const hindrance = hindranceOf(current);
-  if (hindrance) return hindrance;
-  const { record } = current;
+  if (!stored) return { kind: as === 'accept-new' ? 'publish' : 'settled' };
+  const record = freeRecordOf(stored);
+  if ('kind' in record) return record;
   const { fingerprint } = content;
   const isSame = isSameContent(record, content);
   if (as === 'keep-old') {
@@ -93,11 +92,9 @@ export function decideResend(
   current: Stored<DedupRecord> | undefined,
   runId: string,
 ): RedriveDecision {
-  const hindrance = current && hindranceOf(current);
-  if (hindrance) return hindrance;
-  if (!current || current.record.state === 'done' || current.record.attempts === 0)
-    return { kind: 'publish' };
-  const { record } = current;
+  const record = current && freeRecordOf(current);
+  if (record && 'kind' in record) return record;
+  if (!record || record.state === 'done' || record.attempts === 0) return { kind: 'publish' };
   // The write must not restart the expired lease.
   const leaseMs = record.state === 'running' ? 0 : record.leaseMs;
   return { kind: 'write', write: { ...revised(record, runId), attempts: 0, leaseMs }, runs: true };
@@ -127,10 +124,11 @@ export function decideRerun(
   const isOtherRun =
     current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
   if (isOtherRun && !(reason === 'abandoned' && stored === current.record.fingerprint)) {
-    if (as === 'keep-old') return hindranceOf(current) ?? { kind: 'settled' };
+    const record = freeRecordOf(current);
+    if ('kind' in record) return record;
+    if (as === 'keep-old') return { kind: 'settled' };
     if (reason === 'attempts') return decideResend(current, runId);
-    if (!reopeningOf(current.record)?.wasDone)
-      return hindranceOf(current) ?? displacing(current.record, fingerprint, runId);
+    if (!reopeningOf(record)?.wasDone) return displacing(record, fingerprint, runId);
   }
   return decideRedrive(current, { fingerprint, runId, as });
 }
@@ -160,9 +158,10 @@ const revised = (record: DedupRecord, runId: string): DedupRecord => ({
   ...(record.givenUp && { givenUp: null }),
 });
 
-function hindranceOf(current: Stored<DedupRecord>): RedriveDecision | undefined {
-  const found = formatFault(current.record);
-  if (found !== undefined) return { kind: 'unreadable', found };
+/** The decoded record, or why an operator cannot change it. */
+function freeRecordOf(stored: Stored<DedupRecord>): DedupRecord | RedriveDecision {
+  const current = decodeRecord(stored);
+  if ('found' in current) return current;
   const leftMs = leaseLeftMs(current);
-  return leftMs > 0 ? { kind: 'busy', retryAfterMs: leftMs } : undefined;
+  return leftMs > 0 ? { kind: 'busy', retryAfterMs: leftMs } : current.record;
 }

@@ -1,9 +1,15 @@
 import { type Verdict, waitOf } from '../core/delivery.ts';
-import { errorCodeOf, errorCodes } from '../core/errors.ts';
 import { shardOf } from '../core/message.ts';
 import type { PayloadRef, Stored } from '../core/ports.ts';
 import { endOfWait } from '../core/wait.ts';
-import type { Claim, DedupRecord, Retrying } from './decide.ts';
+import type { Claim } from './decide.ts';
+import {
+  type DedupRecord,
+  decodeRecord,
+  isGivenUp,
+  lastFailureOf,
+  type Retrying,
+} from './record.ts';
 
 // The next-attempt information in a dedup record. Only tools read it; it never affects a delivery.
 
@@ -74,30 +80,6 @@ export function retryAtOf({ record, writtenAtMs }: Stored<DedupRecord>): number 
 }
 
 /**
- * The latest failure, ignoring any that Firestore has retained from an expired record with the same
- * key.
- */
-export const lastFailureOf = ({
-  failure,
-  firstSeenAtMs,
-}: Pick<DedupRecord, 'failure' | 'firstSeenAtMs'>): DedupRecord['failure'] =>
-  failure && failure.failedAtMs >= firstSeenAtMs ? failure : undefined;
-
-/**
- * Whether the message was dead-lettered and has not run since. Version 0.2.0 and the low-level API
- * write no marker, so the error code decides for their records.
- */
-export function isGivenUp(record: DedupRecord): boolean {
-  const { state, givenUp, retrying, leaseMs, seqRef } = record;
-  // Version 0.2.0 leaves the mark in place when it runs the message again.
-  if (state !== 'failed') return state === 'running' && givenUp === true && leaseMs === 0;
-  const mayLackMark =
-    givenUp === undefined && (retrying === undefined || (retrying === null && !seqRef));
-  const code = mayLackMark ? errorCodeOf(lastFailureOf(record)) : undefined;
-  return givenUp === true || (code !== undefined && errorCodes[code].fate === 'deadLetter');
-}
-
-/**
  * Whether the message has failed, or asked for a wait, and is expected to run again or is doing so.
  */
 export function isRetrying({ record, nowMs }: Stored<DedupRecord>): boolean {
@@ -110,11 +92,10 @@ export function isRetrying({ record, nowMs }: Stored<DedupRecord>): boolean {
  * The record of a message that has become a dead letter; `undefined` if it is to stay as it is. The
  * revision is kept, so that a run that has outlived its lease can still record its end.
  */
-export function markedGivenUp({
-  record,
-  writtenAtMs,
-  nowMs,
-}: Stored<DedupRecord>): DedupRecord | undefined {
+export function markedGivenUp(stored: Stored<DedupRecord>): DedupRecord | undefined {
+  const current = decodeRecord(stored);
+  if ('found' in current) return undefined;
+  const { record, writtenAtMs, nowMs } = current;
   const isRunning = record.state === 'running';
   const isOver = nowMs >= writtenAtMs + (isRunning ? record.leaseMs : record.ttlMs);
   if (record.state === 'done' || record.givenUp || isRunning !== isOver) return undefined;

@@ -147,9 +147,16 @@ type PhasedRecord = Phased & Partial<Revised>;
 export const phaseOfRun = ({ phase, runId }: PhasedRecord): Phase | undefined =>
   phase && phase.runId === runId && phase.name !== 'started' ? phase.name : undefined;
 
-/** Version 0.4.0 stores no count, and uses these two phases from the first crash on. */
-export const crashesOf = ({ phase }: Phased): number =>
-  phase?.crashes ?? Number(phase?.name === 'suspect' || phase?.name === 'isolated');
+export const crashesOf = ({ phase }: Phased): number => phase?.crashes ?? 0;
+
+const followsCrash = (name: string | undefined): boolean =>
+  name === 'suspect' || name === 'isolated';
+
+/** The field that a decoder replaces: a stored phase that follows a crash may lack its count. */
+export const decodedPhase = ({ phase }: Phased): Phased | undefined =>
+  phase && phase.crashes === undefined && followsCrash(phase.name)
+    ? { phase: { ...phase, crashes: 1 } }
+    : undefined;
 
 /**
  * The crashes of a message whose lease has expired. A run that was only `waiting` counts too,
@@ -200,8 +207,9 @@ export function withPhase(
   before: Phased | undefined,
   runId: string,
   name: Phase | undefined,
-  crashes = 0,
+  counted = 0,
 ): Phased {
+  const crashes = Math.max(counted, Number(followsCrash(name)));
   if (crashes > 0) return { phase: { runId, name: name ?? 'started', crashes } };
   return name ? { phase: { runId, name } } : before?.phase ? { phase: null } : {};
 }

@@ -17,7 +17,7 @@ export type Phase = 'waiting' | 'queued' | 'suspect' | 'isolated' | 'interrupted
 
 export type Phased = {
   readonly phase?: {
-    /** Older versions keep the field when they take over a record. */
+    /** The run that wrote the phase. A record may keep the phase of an earlier run. */
     readonly runId: string;
     /** `started` means the same as no phase, for a record that must keep `crashes`. */
     readonly name: Phase | 'started';

@@ -1,4 +1,4 @@
-import { type Failure, ToolkitError } from '../core/errors.ts';
+import type { Failure } from '../core/errors.ts';
 import {
   attribute,
   documentId,
@@ -6,8 +6,6 @@ import {
   type SequenceRef,
   type StreamSource,
 } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
-import { refuseUnreadable } from '../core/records.ts';
 import type { Wait } from '../core/wait.ts';
 import { withoutCrashes, withPhase } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
@@ -54,7 +52,7 @@ export type FailedPublish = {
 /** What a cursor knows about the publisher of its epoch (**wire**, protocol 4.14 and 4.15). */
 export type CursorSource = {
   readonly origin: string;
-  /** Valid only in this epoch, because earlier versions change epochs without updating it. */
+  /** Valid only in this epoch, because a cursor keeps the field when it changes epochs. */
   readonly epoch: number;
   /** The last completed sequence number whose stamp is known, and that stamp; 0 if none is. */
   readonly seq: number;
@@ -63,7 +61,7 @@ export type CursorSource = {
   readonly latest?: number;
   /** The stamp of the message that holds the stream, or held it last. */
   readonly head?: number;
-  /** That message's sequence number. Earlier versions move the cursor and keep both fields. */
+  /** That message's sequence number. A cursor keeps both fields when it moves. */
   readonly headSeq?: number;
   /** The latest due time that a completed message has announced. */
   readonly lateMs?: number;
@@ -95,7 +93,7 @@ export type Recent = {
 
 /** Where a cursor stood before a replay, until it has returned there (**wire**, protocol 11.5). */
 export type Rewind = Pick<Cursor, 'last' | 'skipped' | 'source'> & {
-  /** The cursor's epoch and round after the rewind. Earlier versions change both and keep this. */
+  /** The cursor's epoch and round after the rewind, by which `decodeCursor` finds a stale one. */
   readonly epoch: number;
   readonly round: number;
   /** The `atMs` of the subscription's replay; absent for the replay of a single stream. */
@@ -131,8 +129,8 @@ export type Cursor = Phased & {
   /** The sequence number whose handler may have started. */
   readonly started: number;
   /**
-   * When attempts at that message began. Valid only for `seq`, because earlier versions move the
-   * cursor without updating this field.
+   * When attempts at that message began. Valid only for `seq`, because a cursor keeps this field
+   * when it moves. Read it with `triedOf`.
    */
   readonly tried?: {
     readonly seq: number;
@@ -232,47 +230,6 @@ export const freshCursor = (epoch: number, start: number): Cursor => ({
   recent: [],
 });
 
-const numbers = [
-  'rev',
-  'last',
-  'start',
-  'epoch',
-  'prevEpoch',
-  'prevLast',
-  'round',
-  'by',
-  'started',
-  'leaseMs',
-  'attempts',
-] as const;
-
-/**
- * Validates a stored cursor, and fills in the fields that earlier versions did not write.
- * @throws RECORD_UNREADABLE if a later version wrote the cursor, or it is corrupt
- */
-export function cursorOf(record: Partial<Cursor>, key = 'of the stream'): Cursor {
-  refuseUnreadable(record, `the cursor ${key}`);
-  const cursor = { ...freshCursor(Number.NaN, Number.NaN), start: 1, ...record };
-  const unfit = numbers.find((name) => !Number.isSafeInteger(cursor[name]) || cursor[name] < 0);
-  const lists = Array.isArray(cursor.skipped) && Array.isArray(cursor.recent);
-  if (
-    unfit === undefined &&
-    lists &&
-    typeof cursor.runId === 'string' &&
-    typeof cursor.opId === 'string' &&
-    typeof cursor.blocked === 'object'
-  )
-    return cursor;
-  throw new ToolkitError(
-    'RECORD_UNREADABLE',
-    `the cursor ${key} has ${unfit === undefined ? 'fields of other forms' : `${unfit} ${cursor[unfit]}`}`,
-  );
-}
-
-/** `cursorOf`, with an error that names the stream. */
-export const cursorIn = ({ record }: Stored<Cursor>, stream: string) =>
-  cursorOf(record, `of stream ${stream}`);
-
 /**
  * Releases the stream in a new revision. `writeId` distinguishes concurrent releases of the same
  * version, such as by the holder and by another writer.
@@ -312,7 +269,7 @@ export const advancedTo = (cursor: Cursor, last: number, recent: readonly Recent
 export const originOf = ({ source, epoch }: Partial<Cursor>): string | undefined =>
   source && source.epoch === epoch ? source.origin : undefined;
 
-/** The cursor's source, unless a replay or an earlier version has moved the cursor away from it. */
+/** The cursor's source, unless a replay or a reset has moved the cursor away from it. */
 export const sourceOf = ({ source, epoch, last }: Cursor): CursorSource | undefined =>
   source?.epoch === epoch && source.seq <= last ? source : undefined;
 
@@ -364,6 +321,10 @@ export function withPassedSource(cursor: Cursor, seq: number, passed: StreamSour
     },
   };
 }
+
+/** The attempts at the next message, if any has begun. */
+export const triedOf = ({ tried, last }: Cursor): Cursor['tried'] =>
+  tried?.seq === last + 1 ? tried : undefined;
 
 /** Records the start of an attempt at the head message. */
 export const withAttemptStarted = (
@@ -448,8 +409,8 @@ export function withFailedPublish(cursor: Cursor, why?: FailedPublish): Cursor {
 }
 
 /** Why the toolkit could not publish the next message, if that is what holds up the stream. */
-export const failedPublishOf = ({ tried, last }: Cursor): FailedPublish | undefined =>
-  tried?.seq === last + 1 ? tried.failedPublish : undefined;
+export const failedPublishOf = (cursor: Cursor): FailedPublish | undefined =>
+  triedOf(cursor)?.failedPublish;
 
 /** Schedules a retry of the head message after a wait. */
 export const waitingFor = (cursor: Cursor, wait: Wait | undefined): Cursor =>

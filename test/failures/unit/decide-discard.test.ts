@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { withAttemptsReset } from '../../../src/operator/dead-letters/decide-discard.ts';
-import { isGivenUp } from '../../../src/shared/dedup/retrying.ts';
+import { isGivenUp } from '../../../src/shared/dedup/record.ts';
 import { storedRecord } from '../../support/data/dedup-records.ts';
 
 const unmarked = { attempts: 2, messageId: 'discarded', leaseMs: 10_000, ttlMs: 600_000 };

@@ -226,17 +226,6 @@ describe('decideTurn', () => {
       expect(turnOf(undefined, at(sequence), run(sequence), startAt)).toMatchObject(expected);
     },
   );
-
-  test.each<[string, object]>([
-    ['last', { last: '5' }],
-    ['last', { last: -1 }],
-    ['epoch', { epoch: undefined }],
-    ['fields of other forms', { skipped: 'none' }],
-    ['fields of other forms', { blocked: 'yes' }],
-  ])('a corrupt cursor is rejected with an error that mentions "%s"', (named, changes) => {
-    const edited = { ...stored(), record: { ...cursor(), ...changes } as Cursor };
-    expect(() => decideTurn(edited, at(6), run(6), 1)).toThrow(named);
-  });
 });
 
 describe('decideNewEpoch', () => {

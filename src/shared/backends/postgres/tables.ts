@@ -1,7 +1,8 @@
 import { keyHashOf } from '../../core/message.ts';
 import type { Revised } from '../../core/ports.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
-import { isGivenUp, redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
+import { isGivenUp } from '../../dedup/record.ts';
+import { redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { ReleaseRecord } from '../../delay/release-record.ts';
 import type { TaskMark } from '../../delay/transactional.ts';

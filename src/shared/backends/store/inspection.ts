@@ -121,7 +121,7 @@ export type CounterRow = {
   /** Absent until a publisher that writes `ptk-source` has used the counter. */
   readonly origin?: string;
 };
-/** As stored: `cursorOf` validates it. `recent` may be left out. */
+/** As stored: `decodeCursor` validates it. `recent` may be left out. */
 export type CursorRow = Stored<Partial<Cursor>>;
 export type BlockedRow = ConsumerStream & NonNullable<Cursor['blocked']>;
 export type ParkedRow = Omit<Parked, 'message'> &

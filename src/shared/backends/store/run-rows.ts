@@ -2,7 +2,8 @@ import { consumerIn, keyOrIdOf, type Message } from '../../core/message.ts';
 import { isReadable } from '../../core/records.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { noteIdOf, runOfNote } from '../../dedup/open-runs.ts';
-import { isGivenUp, isRetrying, lastFailureOf, retryAtOf } from '../../dedup/retrying.ts';
+import { isGivenUp, lastFailureOf } from '../../dedup/record.ts';
+import { isRetrying, retryAtOf } from '../../dedup/retrying.ts';
 import { retryNowRefusalOf } from '../../failures/retries/decide-now.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
 import type {

@@ -4,14 +4,14 @@ import {
   type Claim,
   type Content,
   type DedupRecord,
-  formatFault,
   isReplaced,
   isSameContent,
   isWithinTtl,
   leaseLeftMs,
   reopeningOf,
 } from '../../dedup/decide.ts';
-import { isGivenUp, markedGivenUp } from '../../dedup/retrying.ts';
+import { decodeRecord, isGivenUp } from '../../dedup/record.ts';
+import { markedGivenUp } from '../../dedup/retrying.ts';
 import { arrivalOf } from '../../fifo/arrival.ts';
 import { type Cursor, hasHeadArrived } from '../../fifo/cursor.ts';
 import type { Directive, Replay } from '../../fifo/directives/decide.ts';
@@ -122,7 +122,7 @@ export function decideEarlierRound(
 ): EarlierRoundDecision {
   const { record } = run;
   const isOwn = !record.seqRef && record.messageId === messageId;
-  if (formatFault(record) !== undefined || !isOwn) return { kind: 'keep' };
+  if (!isOwn || 'found' in decodeRecord(run)) return { kind: 'keep' };
   const ms = Math.ceil(leaseLeftMs(run));
   if (ms > 0) return { kind: 'wait', ms };
   const write = markedGivenUp(run);

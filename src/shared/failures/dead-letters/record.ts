@@ -2,7 +2,7 @@ import { type DeadLetter, failureOfVerdict } from '../../core/delivery.ts';
 import type { Failure } from '../../core/errors.ts';
 import { keyOrIdOf, type Message, validSequenceRefOf } from '../../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
-import { lastFailureOf } from '../../dedup/retrying.ts';
+import { lastFailureOf } from '../../dedup/record.ts';
 import {
   deadLetterIdOf,
   decideRecord,

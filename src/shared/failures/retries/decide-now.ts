@@ -1,6 +1,7 @@
 import type { Stored } from '../../core/ports.ts';
-import { type DedupRecord, formatFault } from '../../dedup/decide.ts';
-import { isGivenUp, isRetrying, retryAtOf } from '../../dedup/retrying.ts';
+import type { DedupRecord } from '../../dedup/decide.ts';
+import { decodeRecord, isGivenUp } from '../../dedup/record.ts';
+import { isRetrying, retryAtOf } from '../../dedup/retrying.ts';
 
 /** The message whose next attempt is to run now. */
 export type RetryNowRequest = {
@@ -74,12 +75,13 @@ export function retryNowRefusal(
  * @param attempts see `RetryNowRequest`
  */
 export function retryNowRefusalOf(
-  current: Stored<DedupRecord> | undefined,
+  stored: Stored<DedupRecord> | undefined,
   attempts?: number,
 ): RetryNowRefusal | undefined {
-  if (!current) return retryNowRefusal('unknown');
+  if (!stored) return retryNowRefusal('unknown');
+  const current = decodeRecord(stored);
+  if ('found' in current) return retryNowRefusal('unreadable');
   const { record, writtenAtMs, nowMs } = current;
-  if (formatFault(record) !== undefined) return retryNowRefusal('unreadable');
   if (record.state === 'done') return retryNowRefusal('done');
   if (isGivenUp(record)) return retryNowRefusal('dead-letter');
   if (record.state === 'running')

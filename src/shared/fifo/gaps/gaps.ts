@@ -1,7 +1,7 @@
 import { textOf } from '../../core/errors.ts';
 import type { StreamSource } from '../../core/message.ts';
 import type { Log, Stored } from '../../core/ports.ts';
-import { type Cursor, cursorIn, isDiverted, skippedNext } from '../cursor.ts';
+import { type Cursor, isDiverted, skippedNext } from '../cursor.ts';
 import { readCursor, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { isAwaitingRedelivery, triedMs, unattendedMs } from '../decide-state.ts';
@@ -55,7 +55,7 @@ async function skipIfNext(layer: FifoLayer, { stream, epoch, seq }: StreamPositi
   const current = await readCursor(layer, stream);
   // Without a cursor the consumer's position is unknown, so an operator must decide.
   if (!current) return false;
-  const cursor = cursorIn(current, stream);
+  const cursor = current.record;
   if (
     cursor.epoch !== epoch ||
     cursor.last + 1 !== seq ||
@@ -138,7 +138,7 @@ export function createCloseGap(layer: FifoLayer) {
   ): Promise<'closed' | number> => {
     const { stream, epoch } = first;
     const current = await readCursor(layer, stream);
-    if (current && isAwaitingRedelivery(cursorIn(current, stream), waitingMs)) {
+    if (current && isAwaitingRedelivery(current.record, waitingMs)) {
       reportIfStuck(layer, stream, current);
       return sweepAfterMs;
     }

@@ -3,14 +3,7 @@ import { streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { waitFor } from '../../core/wait.ts';
 import type { DatedEntry } from '../../outbox/store.ts';
-import {
-  type Cursor,
-  cursorIn,
-  freshCursor,
-  hasHeadArrived,
-  originOf,
-  passedOver,
-} from '../cursor.ts';
+import { type Cursor, freshCursor, hasHeadArrived, originOf, passedOver } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
@@ -335,9 +328,7 @@ export function createPassOver(
 
     async attempt(position, current, waitingMs) {
       const { stream, epoch } = position;
-      const cursor = current
-        ? cursorIn(current, stream)
-        : freshCursor(epoch, Number(layer.startAt));
+      const cursor = current?.record ?? freshCursor(epoch, Number(layer.startAt));
       // A message that was nacked before the loss may be part of the loss.
       const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
       if ((hasHeadArrived(cursor) && !mayBeGone) || streamLeaseRemainingMs(current) > 0)

@@ -1,6 +1,6 @@
 import type { Stored } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
-import { type Cursor, cursorIn, freshCursor, hasHeadArrived, skippedNext } from '../cursor.ts';
+import { type Cursor, freshCursor, hasHeadArrived, skippedNext } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
@@ -25,7 +25,7 @@ export async function skipRefused(
 ): Promise<boolean> {
   const { gaps, clock, storeTimeoutMs, telemetry } = layer;
   const { stream, epoch } = early;
-  const cursor = current ? cursorIn(current, stream) : freshCursor(epoch, Number(layer.startAt));
+  const cursor = current?.record ?? freshCursor(epoch, Number(layer.startAt));
   const seq = cursor.last + 1;
   if (!gaps || hasHeadArrived(cursor) || streamLeaseRemainingMs(current) > 0) return false;
   const lookUp = withTimeout(

@@ -7,7 +7,7 @@ import { dedupIdOf, type KeyedWork } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
 import type { Evidence } from '../../dedup/verdicts.ts';
 import { arrivalOf, haveOtherSources, isReused } from '../arrival.ts';
-import { type Cursor, type CursorSource, cursorIn, cursorOf } from '../cursor.ts';
+import type { Cursor, CursorSource } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import type { Passed } from '../reconcile/decide.ts';
 import { needsDedupRecord, restoreOfOrigin } from '../restore/decide-restore.ts';
@@ -91,7 +91,7 @@ export async function restoreInStreamOfKey(
     stream,
     message,
   );
-  return first && restoreOfOrigin(cursorIn(first, stream), source);
+  return first && restoreOfOrigin(first.record, source);
 }
 
 /**
@@ -102,11 +102,10 @@ export async function deadLetterOfPassed(
   layer: FifoLayer,
   { position, message }: Positioned,
   { letter }: Passed,
-  stored: Cursor | undefined,
+  cursor: Cursor | undefined,
 ): Promise<DeadLetter | undefined> {
   const work = validWorkOf(message, layer.dedup.rules);
-  if (!stored || !work) return letter;
-  const cursor = cursorOf(stored);
+  if (!cursor || !work) return letter;
   if (letter) {
     // A restore also rolls back messages that were handled, and their duplicates are only acked.
     const isRolledBack =

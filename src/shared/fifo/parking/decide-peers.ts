@@ -1,6 +1,7 @@
 import type { Stored } from '../../core/ports.ts';
 import type { Arrival } from '../arrival.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
+import { decodeCursor } from '../decode.ts';
 import { decideTurn } from '../reconcile/decide.ts';
 import type { CursorProgress, StreamPosition } from '../store.ts';
 
@@ -45,7 +46,7 @@ export function deltaBehindRun(
   progress: Stored<CursorProgress>,
   arrival: Arrival,
 ): number | undefined {
-  const decision = decideTurn(progress, arrival);
+  const decision = decideTurn(decodeCursor(progress, 'of the stream'), arrival);
   const isHeld = !progress.record.blocked && streamLeaseRemainingMs(progress) > 0;
   return isHeld && decision.reason === 'early' ? decision.delta : undefined;
 }

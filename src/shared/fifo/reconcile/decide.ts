@@ -5,7 +5,6 @@ import type { Arrival } from '../arrival.ts';
 import {
   blockAfterHead,
   type Cursor,
-  cursorOf,
   freshCursor,
   heldByEpoch,
   inEpoch,
@@ -26,7 +25,6 @@ import {
   waitBecause,
 } from '../decide.ts';
 import { relationToRestore, rewoundTo } from '../restore/decide-restore.ts';
-import type { CursorProgress } from '../store.ts';
 
 // The rare cases that the cursor and the message show without further reads: another publisher, a
 // restore and another epoch. Each makes the delta meaningless, so each comes before the delta rule.
@@ -58,16 +56,15 @@ export const moveAside: Move = { kind: 'move', reason: 'restore' };
 /**
  * Applies the rare cases, and then the delta rule.
  * @param current the cursor, with `writtenAtMs` and `nowMs` from a single read of the store's clock
- * @throws RECORD_UNREADABLE
  */
 export function decideTurn(
-  current: Stored<CursorProgress> | undefined,
+  current: Stored<Cursor> | undefined,
   arrival: Arrival,
   rules: DeltaRules = {},
   startAt: StartAt = 1,
 ): TurnDecision {
   if (!current && startAt === 'firstSeen') return waitBecause('start');
-  const stored = current ? cursorOf(current.record) : freshCursor(arrival.epoch, Number(startAt));
+  const stored = current?.record ?? freshCursor(arrival.epoch, Number(startAt));
   const rareCase = decideRareCase(stored, arrival, streamLeaseRemainingMs(current) > 0);
   if (rareCase && rareCase.kind !== 'rewind') return rareCase;
   const cursor = rareCase?.cursor ?? stored;
@@ -219,7 +216,7 @@ export function decideNewEpoch(
     readonly untilMs?: number | undefined;
   },
 ): Cursor | undefined {
-  const cursor = cursorOf(current.record);
+  const cursor = current.record;
   if (streamLeaseRemainingMs(current) > 0 || cursor.blocked) return undefined;
   if (rules.follows)
     return inEpoch(cursor, rules.writeId, epoch, rules.startAt === 'firstSeen' ? sequence : 1);

@@ -1,5 +1,5 @@
 import { pause } from '../../core/time.ts';
-import { cursorOf, originOf, resumed } from '../cursor.ts';
+import { originOf, resumed } from '../cursor.ts';
 import { sweepSoon, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import { schemaAttribute, skipRefused } from '../gaps/refused.ts';
@@ -48,7 +48,7 @@ const furtherOrigin: RareCase = async (
 /** The message shows that an operator has confirmed the restore that blocks the stream. */
 const confirmedRestore: RareCase = async (layer, { position: { stream }, arrival, current }) => {
   if (!current?.record.blocked) return;
-  const cursor = cursorOf(current.record);
+  const cursor = current.record;
   if (!confirmsRestore(cursor, arrival.source) || streamLeaseRemainingMs(current) > 0) return;
   await sweepSoon(layer, stream);
   await writeCursor(layer, stream, resumed(cursor, layer.peers.newId()), current);

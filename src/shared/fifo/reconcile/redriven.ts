@@ -7,7 +7,7 @@ import {
 } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { settledGet } from '../../core/records.ts';
-import { cursorIn, isBefore } from '../cursor.ts';
+import { isBefore } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasDedupRecord } from '../parking/conflicts.ts';
 import { cursorOfMessage } from '../restore/origins.ts';
@@ -50,7 +50,7 @@ async function deliverRedriven(
     return mayAwaitStream(message, passOver?.joinsUntilMs(), clock.nowMs())
       ? deliverInStream(former.message, context)
       : dedup.deliver(message, context);
-  const cursor = cursorIn(stored, stream);
+  const cursor = stored.record;
   if (isBefore(cursor, former.ref)) return deliverInStream(former.message, context);
   if (isRedrivenForOther(cursor, message) && !(await hasDedupRecord(layer, cursor, message)))
     return ack('duplicate');

@@ -1,6 +1,6 @@
 import { warnOnce } from '../../core/warn-once.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import { type Cursor, cursorIn } from '../cursor.ts';
+import type { Cursor } from '../cursor.ts';
 import { sweepSoon, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs, waitBecause } from '../decide.ts';
 import { type Directive, noDirective, rereadMs } from '../directives/decide.ts';
@@ -28,9 +28,8 @@ export const replay: RareCase = async (layer, request) => {
   if (!directive.replay && !current?.record.replay) return;
   const candidate = candidateOf(message, arrival, directive);
   if (!candidate) warnIfLeftOut(layer, request, directive);
-  const cursor = current
-    ? cursorIn(current, position.stream)
-    : candidate && firstCursorOf(candidate, layer.startAt, layer.clock.nowMs());
+  const cursor =
+    current?.record ?? (candidate && firstCursorOf(candidate, layer.startAt, layer.clock.nowMs()));
   if (!cursor) return;
   const rewinds = candidate && mayRewind(cursor, candidate);
   // The message must stay unacked, because the run that holds the stream would remove a parked copy.

@@ -15,7 +15,7 @@ import {
 import type { Directive, Replay } from '../directives/decide.ts';
 import { mayBeForgotten } from '../gaps/decide-missing.ts';
 import { isReplayCancelled, longestRedeliveryMs } from './decide-progress.ts';
-import { isUntouched, replayedFrom, rewindOf } from './rewind.ts';
+import { replayedFrom, rewindOf } from './rewind.ts';
 
 // What the replay of a subscription means for one stream (protocol 11.5).
 
@@ -164,7 +164,7 @@ export function lastOmittedOf(
     (candidate.earlier ?? 0) <= cursor.last;
   if (!isOver && !isNextIncluded) return undefined;
   // A later message announced this message as delayed, but it was published before the replayed time.
-  const isTooOld = candidate?.isIncluded === false && isUntouched(cursor, rewind);
+  const isTooOld = candidate?.isIncluded === false && rewind.undo !== undefined;
   // Protection: a replay passes only messages that were handled before.
   const last = Math.min(
     isTooOld && sequence === cursor.last + 1 ? sequence : sequence - 1,

@@ -1,11 +1,6 @@
 import type { Stored } from '../../core/ports.ts';
-import {
-  type Content,
-  type DedupRecord,
-  formatFault,
-  isSameContent,
-  reopeningOf,
-} from '../../dedup/decide.ts';
+import { type Content, type DedupRecord, isSameContent, reopeningOf } from '../../dedup/decide.ts';
+import { decodeRecord } from '../../dedup/record.ts';
 import { effectiveWithinMs, type Replay, rereadMs } from '../directives/decide.ts';
 
 /** The seek begins this much earlier, because the publisher's database has its own clock. */
@@ -55,17 +50,18 @@ const hasRunIn = (current: Stored<DedupRecord>, atMs: number): boolean =>
  * newer than the replay, so further copies are duplicates.
  */
 export function reopenedForReplay(
-  current: Stored<DedupRecord> | undefined,
+  stored: Stored<DedupRecord> | undefined,
   content: Content,
   { atMs, untilMs }: Replay,
   runId: string,
 ): DedupRecord | undefined {
+  const current = stored && decodeRecord(stored);
+  if (current && 'found' in current) return undefined;
   // Protection: a replay runs a message once.
   if (!current || hasRunIn(current, atMs)) return undefined;
   const { record } = current;
   const isFinished = record.state === 'done' || (record.state === 'failed' && record.givenUp);
-  if (!isFinished || formatFault(record) !== undefined || !isSameContent(record, content))
-    return undefined;
+  if (!isFinished || !isSameContent(record, content)) return undefined;
   return {
     ...record,
     rev: record.rev + 1,

@@ -5,8 +5,8 @@ import { advancedTo, type Cursor, type Rewind, resumed, sourceOf } from '../curs
 
 /** The rewind of a cursor that has not returned to its former position. */
 export function rewindOf(cursor: Cursor): Rewind | undefined {
-  const { rewind, epoch, round, last } = cursor;
-  if (rewind?.epoch !== epoch || rewind.round !== round || last >= rewind.last) return undefined;
+  const { rewind, last } = cursor;
+  if (!rewind || last >= rewind.last) return undefined;
   const [now, then] = [sourceOf(cursor), rewind.source];
   // After a restore of the publisher, the former sequence numbers belong to new messages.
   return now && then && now.seq <= then.seq && now.stamp > then.stamp ? undefined : rewind;
@@ -54,10 +54,6 @@ export function replayedFrom(
   };
 }
 
-/** Whether no handler has started since the rewind. Version 0.4.0 does not remove `undo`. */
-export const isUntouched = ({ started }: Cursor, { undo }: Rewind): boolean =>
-  undo !== undefined && started === 0;
-
 /**
  * Advances a rewound cursor without running the messages up to `last`. Each counts as completed or
  * skipped, as it did before the replay.
@@ -76,7 +72,7 @@ export function passedInReplay(
   };
   if (last < rewind.last) return passed;
   const { source, undo } = rewind;
-  return { ...passed, ...(source && { source }), ...(isUntouched(cursor, rewind) && undo) };
+  return { ...passed, ...(source && { source }), ...undo };
 }
 
 /** A run ends the search for the first replayed message, and uses the new round. */

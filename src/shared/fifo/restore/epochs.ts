@@ -3,7 +3,7 @@ import type { Stored } from '../../core/ports.ts';
 import { type StoreParts, settledGet } from '../../core/records.ts';
 import { warnOnce } from '../../core/warn-once.ts';
 import type { Arrival } from '../arrival.ts';
-import { type Cursor, type CursorSource, cursorIn, originOf } from '../cursor.ts';
+import { type Cursor, type CursorSource, originOf } from '../cursor.ts';
 import { readParked, sweepSoon, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
@@ -49,7 +49,7 @@ export async function meetNewEpoch(
 ): Promise<'changed' | 'waits'> {
   const { consumer, store, clock, log, gapTimeoutMs, onNewEpoch, startAt } = layer;
   if (streamLeaseRemainingMs(current) > 0) return 'waits';
-  const cursor = cursorIn(current, stream);
+  const cursor = current.record;
   const { source } = arrival;
   const follows = onNewEpoch === 'follow';
   const decideOwn = async () => {
@@ -114,7 +114,7 @@ export async function confirmNewEpoch(
   const { cursor: current, parked } = await readParked(parts, first);
   const source = parked && streamSourceOf(parked);
   if (!current || !source) return undefined;
-  const cursor = cursorIn(current, name.stream);
+  const cursor = current.record;
   const parkedSeq = await lowestParkedAhead(store, name, cursor);
   const arrival = { epoch, sequence: first.seq, source };
   const write = decideConfirmedEpoch(cursor, arrival, parkedSeq, system.randomId());
@@ -142,7 +142,7 @@ export async function restoreUnderFormerName(
   if (!source || !receives?.topic || receives.membership.hasOtherTopics()) return undefined;
   const name = alternateNameOf(message.attributes[attribute.stream] ?? '', receives.topic);
   const former = await cursorOfMessage((key) => settledGet(layer, key), consumer, name, message);
-  return former && restoreSince(cursorIn(former, name), { epoch, source });
+  return former && restoreSince(former.record, { epoch, source });
 }
 
 /** A backlog or a seek can hold messages from before an expiry, which the next epoch overtakes. */

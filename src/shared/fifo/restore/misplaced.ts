@@ -1,7 +1,6 @@
 import { ack, type Context, nack, type Verdict } from '../../core/delivery.ts';
 import type { Message } from '../../core/message.ts';
 import { waitFor } from '../../core/wait.ts';
-import { cursorIn } from '../cursor.ts';
 import { readCursor, readParked, writeCursor } from '../cursor-access.ts';
 import { streamLeaseRemainingMs } from '../decide.ts';
 import type { FifoLayer } from '../options.ts';
@@ -69,7 +68,7 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
   /** An earlier version blocks a stream for the epoch of another origin. */
   const unblock = async ({ stream, epoch }: StreamPosition) => {
     const current = await readCursor(layer, stream);
-    const cursor = current && cursorIn(current, stream);
+    const cursor = current?.record;
     if (!current || cursor?.blocked?.epoch !== epoch || streamLeaseRemainingMs(current) > 0) return;
     const write = { ...cursor, rev: cursor.rev + 1, opId: layer.peers.newId(), blocked: null };
     await writeCursor(layer, stream, write, current);

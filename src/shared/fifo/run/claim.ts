@@ -106,7 +106,7 @@ export const withoutTimedOutClaim = (
 export const phaseOfNextRun = (layer: FifoLayer) =>
   layer.dedup.executor.phaseOfClaim(crashLimitOf(layer) === 1);
 
-/** Without claims on keys, the cursor counts crashes towards `dedup.maxAttempts` too. */
+/** Without claims on keys, the cursor counts crashes towards a key's attempt limit too. */
 export function crashLimitOf({
   fencesByCursor,
   plan: { keyAttempts, streamAttempts },
