@@ -3,7 +3,7 @@ import type { Environment } from '../src/shared/core/options.ts';
 import type { HttpFunction } from './http.ts';
 
 /**
- * Answers the probes of `doctor --live`. They use PUT, which the functions up to 0.3.0 reject: they
+ * Answers the probes of `doctor --live`. They use PUT, because a function without this handler
  * would turn the body of a POST into a dead letter.
  */
 export function withProbes(

@@ -344,8 +344,8 @@ function bodyOf({ body, headers }: HttpRequest): Uint8Array | string | Problem {
 
 /**
  * Ignores a push's id, time and attributes (such as trace context), which may change on redelivery
- * or a publisher's retry. A push without `deliveryAttempt` is compared in full, for compatibility
- * with records from 0.1.0.
+ * or a publisher's retry. A push without `deliveryAttempt` is compared in full, because stored
+ * records have the fingerprint of the whole body.
  */
 function comparedOf(body: unknown): unknown {
   if (

@@ -19,7 +19,7 @@ export function createMessageLog(journal: Journal, owner: string): MessageLog {
     add(message) {
       messages.push(message);
       // Saved records are loaded in key order, and message ids sort in publish order even as
-      // strings. That includes the shorter ids of earlier versions, which start with 10.
+      // strings. A saved folder may also have shorter ids, which start with 10.
       journal.put(kind, message.messageId, message);
     },
     dropUntil(atMs) {

@@ -31,7 +31,7 @@ const functionPreset = {
   ownsEnvironment: true,
   /**
    * Whether it is a deployed function. Its advice then names variables instead of options, and it
-   * keeps the behaviour that existing deployments rely on.
+   * may be one stage of a chain.
    */
   isFunction: true,
   /** Whether it is a route, which honours every key, order and delay without further settings. */

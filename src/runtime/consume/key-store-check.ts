@@ -28,7 +28,7 @@ export async function warnIfKeyStoreChanged(
       consumer,
     }),
   );
-  // Redis has no record of a consumer that ran without it, or in version 0.2.0.
+  // Redis may lack the record of a consumer that has run, with or without it.
   const isUnknown = before === '' && keyStore === 'redis' && !isNew;
   if (!isUnknown && (!before || before === now)) return;
   const [here, there] = now === 'redis' ? ['Redis', 'the database'] : ['the database', 'Redis'];

@@ -77,7 +77,7 @@ export async function streamRulesOf(
       if (parkedBy === shortName(name)) return true;
       if (await membership.takesOver(parkedBy)) return true;
       if (!known || membership.siblings().includes(parkedBy)) return false;
-      // Version 0.2.0 did not record its subscriptions, so only a counter can tell their topic.
+      // The subscription may have no registration, and then only a counter can tell its topic.
       const { state } = await (await context.store()).streams.look(stream, []);
       const topic = 'counter' in state ? state.counter.topic : undefined;
       return (

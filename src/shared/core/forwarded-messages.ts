@@ -127,7 +127,7 @@ export const diverted = (message: Message, consumer: string): OutgoingMessage =>
     [attribute.divertedBy]: `${message.subscription} ${consumer}`,
   });
 
-/** `undefined` if version 0.5.0 or earlier diverted the message, or if it was not diverted. */
+/** `undefined` if the message was not diverted. A diverted message may lack the attribute too. */
 export function diverterOf({ attributes }: Pick<Message, 'attributes'>) {
   const [, subscription = '', consumer] =
     /^(\S*) (.+)$/s.exec(attributes[attribute.divertedBy] ?? '') ?? [];

@@ -24,8 +24,8 @@ export type KeyRules = {
   readonly fingerprintOf?: (message: Message) => string;
   /**
    * Returns the fingerprints under your previous rules, so that handled messages remain duplicates
-   * after you change `fingerprintOf`. Defaults to the rule of version 0.1.0: data plus user
-   * attributes. Called only if the stored fingerprint differs.
+   * after you change `fingerprintOf`. Defaults to data plus user attributes, which a stored
+   * record may have. Called only if the stored fingerprint differs.
    */
   readonly formerFingerprintsOf?: (message: Message) => readonly string[];
 };

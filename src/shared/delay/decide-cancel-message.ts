@@ -84,7 +84,7 @@ export function decideCancellation(
   const record = readable(current);
   if (isRepeat(record, instr)) return decideRepeat(current, cancellation);
   const isLatest = isLater(instr, record.instr);
-  // Version 0.6.0 recognizes a repeat only by these hashes.
+  // These hashes recognize a repeat that `copies` lacks or has dropped.
   const added = isLatest && record.state === 'pending' ? [endedBy(key, record.instr), key] : [key];
   const own = record.state === 'cancelled' ? undefined : withMessageCopy(record, record.instr);
   const remembering = (entry: DelayRecord): DelayRecord => ({

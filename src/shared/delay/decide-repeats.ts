@@ -27,7 +27,7 @@ const idOf = ({ key, content = '' }: Instruction): string =>
 export const endedBy = (key: string, message: Instruction): string =>
   hash(JSON.stringify([key, message.key, message.content ?? '']));
 
-/** The first copy of a cancellation that version 0.6.0 has received. */
+/** Stands for the first copy of a cancellation, in an entry that lacks `copies`. */
 const unknown: Publication = { publishTimeMs: 0, messageId: '' };
 
 type Remembering = Pick<DelayRecord, 'copies' | 'seen'>;

@@ -338,7 +338,7 @@ const seenBy = ({ seen, instr }: DelayRecord): readonly string[] => {
 
 /**
  * Whether the entry held this message before, so its sequence number was published or is owed.
- * Version 0.1.0 recorded only the key.
+ * A stored entry may list only the key.
  */
 export const hasSeen = ({ seen }: DelayRecord, { key, content = key }: Instruction): boolean =>
   seen.includes(content) || seen.includes(key);

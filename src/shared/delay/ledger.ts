@@ -16,7 +16,7 @@ export type Instruction = {
   readonly messageId: string;
   /** For a message: derived from its key, due time and delay count. */
   readonly key: string;
-  /** A digest of the message content. Entries written by 0.1.0 have none and match any content. */
+  /** A digest of the message content. A stored entry may lack it, and then matches any content. */
   readonly content?: string;
 };
 
@@ -37,8 +37,8 @@ export type PendingTombstone = {
   readonly seqRef: SourcedSequence;
   readonly reason: string;
   /**
-   * The message's own attributes, for its tombstone. Absent if it has none, if it was stored as a
-   * payload, and in records of 0.2.0.
+   * The message's own attributes, for its tombstone. Absent if it has none or was stored as a
+   * payload. Any stored entry may lack them.
    */
   readonly attributes?: readonly { readonly name: string; readonly value: string }[];
 };
@@ -100,8 +100,8 @@ export type DelayRecord = Revised & {
   /** The id of the most recently published message; empty if it became a dead letter. */
   readonly messageId: string | null;
   /**
-   * Why the last attempt to release it failed. Read it with `releaseFailureIn`: version 0.2.0
-   * neither writes nor clears it.
+   * Why the last attempt to release it failed. Read it with `releaseFailureIn`: a stored entry
+   * may lack it, or keep that of an earlier release attempt.
    */
   readonly failure?: Failure | null;
 };

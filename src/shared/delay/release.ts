@@ -207,11 +207,11 @@ async function releaseEntry(
         await createEntryTask(scheduler, decision.record);
         return { kind: 'ended' };
       case 'hop':
-        // Version 0.1.0 created the next hop in this same generation, and that hop is being
+        // A waiting task may be the next hop of this same generation, and that hop is being
         // released.
         if (current && !awaitsTask(current, 0)) throw busy();
         // Each hop gets a new generation, so a repair can derive the task name from the entry
-        // regardless of a version's hop length.
+        // whatever the hop length.
         if (current && (await rearm(parts, current))) return { kind: 'hop', hop: 1 };
         current = await getEntry(parts, ref.id);
         break;

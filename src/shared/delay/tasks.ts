@@ -31,7 +31,7 @@ export type TaskBody = Packed & {
   readonly delayCount?: string;
   /** Set only if the message has a ledger entry. */
   readonly ledger?: LedgerRef;
-  /** Where that ledger is. Absent in tasks of 0.2.0 and earlier. */
+  /** Where that ledger is. A waiting task may lack it. */
   readonly ledgerLocation?: string;
 };
 
@@ -71,7 +71,7 @@ const dayMs = 86_400_000;
  * (`docs/internals/facts.md` C.4), which leaves 13 days for a paused queue.
  */
 export const hopMs = 18 * dayMs;
-/** The hop length of version 0.1.0, whose tasks are named by hop count and may still be waiting. */
+/** The hop length of waiting tasks that are named by their hop count. */
 const countedHopMs = 25 * dayMs;
 
 /**
@@ -81,8 +81,8 @@ export const nextHop = (scheduledForMs: number, dueAtMs: number): number =>
   Math.min(dueAtMs, scheduledForMs + hopMs);
 
 /**
- * The highest possible hop number within one generation after this wait. Each hop now starts a new
- * generation, so only tasks from version 0.1.0 go beyond hop 1.
+ * The highest possible hop number within one generation after this wait. A hop starts a new
+ * generation, so only tasks that are named by their hop count go beyond hop 1.
  */
 export const hopsOf = (fromMs: number, toMs: number): number =>
   Math.max(1, Math.ceil((toMs - fromMs) / countedHopMs));

@@ -30,7 +30,7 @@ export type TaskMark = {
   readonly attempts: number;
   /**
    * The publisher's release service, which the task must call. Absent in the mark of a
-   * cancellation, and in marks written by 0.2.0.
+   * cancellation. Any stored mark may lack it.
    */
   readonly release?: ReleaseTarget;
 };

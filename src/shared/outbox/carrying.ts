@@ -137,8 +137,8 @@ export function createUnloading({ streams, clock, log, handoffMs }: CarryingPart
       );
       isTold = false;
     } catch (error) {
-      // A database with the indexes of 0.1.0 always rejects this query. It has no carried groups,
-      // so the relay continues.
+      // A database that lacks the index always rejects this query. Its other entries must still
+      // be published, so the relay continues.
       if (!isTold)
         log.warn(
           { reason: textOf(error) },

@@ -24,7 +24,7 @@ type Delayed = { readonly seq: number; readonly key: string; readonly dueAtMs: n
 /** What a counter remembers for the `ptk-source` of its next message (**wire**). */
 export type CounterSource = {
   readonly origin: string;
-  /** The counter's `next` at this write. If it differs, an earlier version has numbered since. */
+  /** The counter's `next` at this write. If it differs, messages without a source have followed. */
   readonly next: number;
   /** The stamp of the last message. */
   readonly stamp: number;

@@ -57,7 +57,7 @@ export async function endRejected(
 const pageSize = 20;
 
 /**
- * Does the same for entries that an earlier version or the low-level API has ended.
+ * Does the same for dead entries that still have their bodies, as the low-level relay leaves them.
  * @returns their number
  */
 export async function convertRejected(parts: RejectedParts, signal?: AbortSignal): Promise<number> {

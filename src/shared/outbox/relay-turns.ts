@@ -355,8 +355,8 @@ export async function relayUnordered(
 type RelayRequest = { readonly entries: readonly PendingEntry[]; readonly error?: unknown };
 
 /**
- * Splits pending entries into requests, in order. Validates them, since an earlier version or a
- * manual edit may have stored invalid data.
+ * Splits pending entries into requests, in order. Validates them, since a stored entry may have
+ * invalid data.
  */
 function relayRequestsOf(pending: readonly PendingEntry[]): RelayRequest[] {
   const sound: PendingEntry[] = [];

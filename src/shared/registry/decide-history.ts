@@ -11,7 +11,7 @@ const members = [
   'silentUntilMs',
 ] satisfies (keyof RegistrationHistory)[];
 
-/** `undefined` for a record of version 0.4.0 or earlier. */
+/** `undefined` if the stored registration lacks a history. */
 export function historyIn(record: unknown): RegistrationHistory | undefined {
   const { history } = Object(record);
   return members.every((name) => Number.isFinite(history?.[name])) ? history : undefined;

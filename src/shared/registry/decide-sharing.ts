@@ -9,7 +9,7 @@ import { historyIn } from './decide-history.ts';
 /** A project that has used a database (**wire**). Times are by the database's clock. */
 export type ProjectUse = {
   readonly id: string;
-  /** When the project appeared; 0 if that was under version 0.4.0 or earlier. */
+  /** When the project appeared; 0 if its registrations lack a history. */
   readonly firstMs: number;
   /** The latest known write of its services; 0 if only commands have run. */
   readonly lastMs: number;

@@ -82,7 +82,7 @@ export async function updateProjects(
       const put = await projectsRecord.settledPut(coordination, record, versionOrAbsent(current));
       if (put.kind !== 'applied') continue;
     }
-    // Up to 0.4.0 a relay left no record, so it may have served these services all along.
+    // Where registrations lack a history, a relay may have served them without leaving a record.
     const isBeforeUpgrade =
       registrations.length > 0 && !registrations.some(({ record }) => historyIn(record));
     return isCentralRelay && isBeforeUpgrade

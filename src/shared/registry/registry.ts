@@ -46,8 +46,8 @@ export type RegisteredSubscription = SubscriptionRegistration &
     /** Whether the worker that wrote the registration last has paused itself. */
     readonly isWorkerPaused: boolean;
     /**
-     * The counts of all workers, up to five minutes late; `undefined` if the last writer was version
-     * 0.3.0, which reports none and ignores a pause.
+     * The counts of all workers, up to five minutes late; `undefined` if the stored registration
+     * lacks them.
      */
     readonly activity:
       | {
@@ -59,7 +59,7 @@ export type RegisteredSubscription = SubscriptionRegistration &
 
 type RegisteredDelays = DelayRegistration & { readonly service: RegisteredService };
 
-/** What running services have recorded about themselves. Versions up to 0.2.0 record nothing. */
+/** What running services have recorded about themselves. A database in use may have no such record. */
 export type Registry = {
   /** By consumer and name. */
   readonly subscriptions: readonly RegisteredSubscription[];

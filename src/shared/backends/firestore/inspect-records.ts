@@ -76,8 +76,8 @@ export function recordQueries(reader: Reader): RecordQueries {
     const queries = [
       retryingIn(selected, retryingShards.failed, nowMs),
       retryingIn(selected, retryingShards.waiting, nowMs),
-      // These two find the records of version 0.2.0, and are the fallback while the index of the
-      // first two is missing. A failure keeps the `renewedAt` of its claim.
+      // These two find the records that lack `retrying`, and are the fallback while the index of
+      // the first two is missing. A failure keeps the `renewedAt` of its claim.
       renewedAfter(selected, 'failed', nowMs - redeliveryMs),
       byError,
     ];

@@ -32,9 +32,9 @@ const patchedPools = new WeakSet<ClientPool>();
  * Changes the client in place to work around three faults. Every store applies it to the client
  * that it is given.
  *
- * - With `gaxServerStreamingRetries` alone, which the manual of 0.1.0 recommended, a broken stream
- *   is sent again and returns documents twice. Such a client gets the retry settings of
- *   `firestoreSettings`; the public `settings()` rejects a client that has been used.
+ * - With `gaxServerStreamingRetries` alone, a broken stream is sent again and returns documents
+ *   twice. Such a client gets the retry settings of `firestoreSettings`; the public
+ *   `settings()` rejects a client that has been used.
  * - A read that is sent or retried on a closed client rejects a promise that the client does not
  *   await, which ends the process.
  * - A transaction without reads and writes sends no commit, so it accepts writes after its end and

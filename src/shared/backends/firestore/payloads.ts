@@ -98,7 +98,7 @@ export function firestorePayloadStore(
       const own: Chunking = { chunkBytes, of: chunksOf(ref) };
       // The first chunk defines the chunking, so if two versions write a payload concurrently, the
       // second follows the first. That costs a round trip above 1 MB. Putting the chunking in the
-      // reference would be free, but 0.1.0 references in tasks and entries do not have it.
+      // reference would be free, but the stored references in tasks and entries do not have it.
       const other = await store(ref, bytes, 0, own, expireAtMs);
       const chunking = other ?? own;
       await inTurn(other ? 0 : 1, chunking.of, (index) =>

@@ -1,7 +1,7 @@
 import type { DedupRecord } from '../../dedup/decide.ts';
 
 // Finished dedup records are most of the toolkit's data, so their rows omit what can be derived
-// (**wire**). Versions 0.3.0 and 0.4.0 need none of these fields to find a duplicate or a conflict.
+// (**wire**).
 
 /** A quote inside a string is escaped, so this matches only the fields themselves. */
 const trailingZeros = /(,"(?:rev|ttlMs)":\d*[1-9])(000+)(?=,)/g;
@@ -10,7 +10,7 @@ export function jsonOf(record: DedupRecord): string {
   if (record.state !== 'done') return JSON.stringify(record);
   return JSON.stringify({
     ...record,
-    // Earlier versions reject a record without this field.
+    // `decodeRecord` rejects a record without this field.
     leaseMs: 0,
     supersedes: record.supersedes ?? undefined,
     seqRef: record.seqRef ?? undefined,
@@ -20,7 +20,7 @@ export function jsonOf(record: DedupRecord): string {
   }).replace(trailingZeros, (_, digits, zeros) => `${digits}e${zeros.length}`);
 }
 
-/** It applies to every state, because an earlier version may reopen a shortened record. */
+/** It applies to every state, because a record that was reopened may still be shortened. */
 export function restored(record: DedupRecord): DedupRecord {
   const { v, messageId, originId = messageId } = record;
   const { supersedes = null, seqRef = null, result = null } = record;

@@ -211,8 +211,8 @@ export interface OutboxQueries {
   deadEntries(limit: number, after?: string): Promise<RowPage<EntryRow>>;
   entryAt(place: Omit<StreamPosition, 'consumer'>): Promise<EntryRow | undefined>;
   /**
-   * At most `limit` entries for each key. `stream` also finds entries that an earlier version
-   * stored without an indexed key.
+   * At most `limit` entries for each key. `stream` also finds entries that lack an
+   * indexed key.
    */
   entriesOfKeys(
     keys: readonly string[],
@@ -297,8 +297,8 @@ export type RetryingRow = RunRow & {
   readonly canRetryNow: boolean;
 };
 /**
- * `startedAtMs`: when this attempt began; `firstSeenAtMs`: when the first one did. Version 0.2.0
- * recorded only the latter, and no `process`.
+ * `startedAtMs`: when this attempt began; `firstSeenAtMs`: when the first one did. A stored record
+ * may lack the former, and `process`.
  */
 export type RunningRow = Stored<
   RunRow &
@@ -333,13 +333,13 @@ export interface RecordQueries {
   /**
    * Messages that are expected to run again (see `isRetrying`), however many dead letters and older
    * failures there are: first those that have failed, the longest waiting first, then those that
-   * only asked for a wait. It reads at most `limit` + 4 rows. Of version 0.2.0 it finds the
-   * messages that have been failing for more than 15 s, and others only if few records have failed.
-   * `isPartial`: the reads ran out, so failures of version 0.2.0, or any failure while the index is
-   * missing, may be left out.
+   * only asked for a wait. It reads at most `limit` + 4 rows. Of the records that lack
+   * `retrying`, it finds those that have been failing for more than 15 s, and others only if few
+   * records have failed. `isPartial`: the reads ran out, so such records, or any failure while the
+   * index is missing, may be left out.
    */
   retryingRuns(limit: number): Promise<LimitedRows<RetryingRow> & { readonly isPartial?: boolean }>;
-  /** Those of one consumer, without the records of version 0.2.0. */
+  /** Those of one consumer, without the records that lack `retrying`. */
   retryingRunsOf(consumer: string, limit: number): Promise<LimitedRows<RetryingRow>>;
   /**
    * The stored retries of the subscriptions that follow `after`, by subscription in a fixed order,
@@ -353,7 +353,7 @@ export interface RecordQueries {
   longRuns(limit: number): Promise<LimitedRows<RunningRow>>;
   /** The hours that begin after `afterMs`, latest first. */
   duplicates(afterMs: number, limit: number): Promise<LimitedRows<DuplicatesRow>>;
-  /** The rows of `retryingRuns`, without those of version 0.2.0. */
+  /** The rows of `retryingRuns`, without the records that lack `retrying`. */
   countRetrying(limit: number, of?: OfConsumer): Promise<Count | undefined>;
   /** The rows of `storedRetries` that one subscription has; with `dueByMs` only those due by then. */
   countStoredRetries(

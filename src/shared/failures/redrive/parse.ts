@@ -134,8 +134,8 @@ export function keyOfDeadLetter(
 export const isSubscription = (source: string): boolean => source.includes('/subscriptions/');
 
 /**
- * The subscription that diverted a message; empty if that is not known. Version 0.5.0 names it only
- * in the default key of a message.
+ * The subscription that diverted a message; empty if that is not known. A message may name it
+ * only in its default key.
  */
 export function divertingSubscriptionOf({ deadLetter, key, originId }: DeadLetterInfo): string {
   const named = diverterOf(deadLetter.message)?.subscription;

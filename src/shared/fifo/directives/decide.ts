@@ -8,7 +8,7 @@ export type Replay = {
   readonly atMs: number;
   /** By this time every worker knows of the replay. The seek comes later. */
   readonly untilMs: number;
-  /** Whether a message of the replayed time has arrived. Absent if version 0.4.0 began the replay. */
+  /** Whether a message of the replayed time has arrived. A stored replay may lack it. */
   readonly hasMessages?: boolean;
   /** When a worker last reported progress. */
   readonly progressMs?: number;

@@ -134,8 +134,8 @@ export function decideMissing(
   const dueAtMs = dueAtMsInAttributes(dated);
   if (dueAtMs !== undefined)
     return dueAtMs + markLagMs < coverage.existedMs ? decideUndated(coverage) : 'expected';
-  // The message passes through another service, which may take any time. Entries written by 0.2.0
-  // do not record whether it is delayed.
+  // The message passes through another service, which may take any time. An entry that lacks
+  // `attributes` does not record whether it is delayed.
   if (!isOfTopic(entry, coverage))
     return keptAttributesOf(entry) && writtenAtMs <= coverage.existedMs + markLagMs
       ? decideUndated(coverage)

@@ -106,7 +106,7 @@ export function rewoundForReplay(
   const wanted = earlier ?? sequence;
   const isBegun = cursor.replay?.atMs === atMs;
   const handled = isBegun ? undefined : sourceOf(cursor);
-  // Version 0.4.0 would run the next message if that is parked.
+  // If the last handled message lies within the replay, the cursor goes back at least before it.
   const limit = handled && stampMs(handled.stamp) >= fromMs ? handled.seq : cursor.last + 1;
   const from = Math.min(Math.max(Math.min(wanted, limit), cursor.start), cursor.last + 1);
   const isFinal = earlier === undefined || from === cursor.start;

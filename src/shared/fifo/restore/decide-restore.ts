@@ -31,7 +31,7 @@ type Stamped = { readonly epoch: number; readonly sequence: number; readonly sou
 export type RestoreRelation = 'first' | 'later' | 'rolledBack';
 
 /**
- * If an earlier version numbered a message in between, the next stamp comes from a clock instead of
+ * If a message without a source was numbered in between, the next stamp comes from a clock instead of
  * the counter, and may be lower than the last by the error of that clock.
  */
 const clockErrorStamps = 10_000_000;

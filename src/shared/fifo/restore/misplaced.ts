@@ -65,7 +65,7 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
     return true;
   };
 
-  /** An earlier version blocks a stream for the epoch of another origin. */
+  /** A stored cursor may be blocked for the epoch of another origin. */
   const unblock = async ({ stream, epoch }: StreamPosition) => {
     const current = await readCursor(layer, stream);
     const cursor = current?.record;

@@ -21,7 +21,7 @@ export async function otherNameOf(
 ): Promise<string | undefined> {
   if (stream !== message.attributes[attribute.stream]) return undefined;
   const origin = streamSourceOf(message)?.origin;
-  // An earlier version may have numbered the message, beside a publisher that names its origin.
+  // A message may lack an origin, although other messages of its publisher name one.
   if (origin === undefined)
     return cursor?.epoch === epoch ? undefined : layer.database?.nameOfEpoch({ stream, epoch });
   // After a reset to another epoch, the cursor still knows the origin of the epoch that it left.
