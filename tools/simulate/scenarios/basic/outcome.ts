@@ -60,7 +60,7 @@ export type Seen = {
   readonly commands: (Command & { readonly untilMs: number; readonly isDone: boolean })[];
   readonly replays: { readonly stream: string; readonly from: number; readonly round: number }[];
   /**
-   * By stream: when a process last logged the stream, and when `fifo blocked` last listed the
+   * By stream: when a process last logged the stream, and when `streams blocked` last listed the
    * stream.
    */
   readonly loggedAtMs: Map<string, number>;

@@ -375,7 +375,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       // A stream that waits for a delayed message is not listed before that message is due.
       if (!isDelayed(stream, (last ?? 0) + 1))
         count(
-          'listed by fifo blocked',
+          'listed by streams blocked',
           `${round} ${last} ${lowest} ${tried?.seq}`,
           seen.listedAtMs,
         );

@@ -56,7 +56,7 @@ async function resumeEach(world: World, { streams }: Toolkit): Promise<void> {
     if (cursorIn(world, stream)?.blocked) await streams.resume(name, stream);
 }
 
-/** `fifo skip --all`. A stream that was changed but not woken counts as a failure too. */
+/** `streams skip --all`. A stream that was changed but not woken counts as a failure too. */
 export async function skipAll({ streams }: Operator): Promise<void> {
   const plan = await streams.plan('skip', { consumer: name });
   const { failed, notWoken } = await streams.run(plan);
