@@ -21,12 +21,9 @@ import { simulate as simulateServerless } from '../../../tools/simulate/scenario
 import { planOf as teamsPlanOf } from '../../../tools/simulate/scenarios/teams/plan.ts';
 import { simulate as simulateTeams } from '../../../tools/simulate/scenarios/teams/run.ts';
 import { scenarios } from '../../../tools/simulate/scenarios.ts';
+import { releaseCommits } from '../../../tools/simulate/toolkit/git-history.ts';
 import { currentLibrary } from '../../../tools/simulate/toolkit/library.ts';
-import {
-  commitOf,
-  earlierReleases,
-  released,
-} from '../../../tools/simulate/toolkit/released-versions.ts';
+import { earlierReleases, released } from '../../../tools/simulate/toolkit/released-versions.ts';
 
 const seedsOf = (name: ScenarioName) =>
   runsOf(1, 3_200)
@@ -39,7 +36,7 @@ test.for(mixedReleases)(
     const old = released(release);
     expect(Object.keys(old)).toEqual(expect.arrayContaining(Object.keys(currentLibrary)));
     expect(() => old.configOf('dedup', { DEDUP_LEASE_MS: 'soon' })).toThrow(
-      expect.objectContaining({ stack: expect.stringContaining(commitOf(release)) }),
+      expect.objectContaining({ stack: expect.stringContaining(releaseCommits[release]) }),
     );
   },
 );

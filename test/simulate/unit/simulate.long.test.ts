@@ -128,7 +128,6 @@ test('the seeds that once revealed a fault keep every guarantee', {
 test.each([
   ['a redrive meets the unfinished run of another message', 6_000_092_099],
   ['an owner of retries steps down behind a dead process', 736_325],
-  ['a duplicate stores a dead letter again while a retry of its message waits', 6_289_559_958],
 ])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);

@@ -31,8 +31,6 @@ const otherModules = [
   ...['dedup', 'delay', 'fifo', 'release'].map((name) => `functions/${name}`),
 ];
 
-export const commitOf = (version: keyof typeof releaseCommits): string => releaseCommits[version];
-
 const root = join(import.meta.dirname, '../../..');
 
 /**
@@ -40,7 +38,7 @@ const root = join(import.meta.dirname, '../../..');
  * @returns its folder, which is inside the checkout so that it finds the installed packages
  */
 function unpack(version: Release): string {
-  const commit = commitOf(version);
+  const commit = releaseCommits[version];
   const folder = join(root, '.released', `${commit}-source`);
   if (existsSync(folder)) return folder;
   mkdirSync(dirname(folder), { recursive: true });

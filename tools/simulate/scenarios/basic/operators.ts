@@ -58,7 +58,7 @@ function terminalOf(
     });
 }
 
-/** The commands of `pubsub-toolkit fifo`. */
+/** The commands of `pubsub-toolkit streams`. */
 function commandsOn({ machine: { library }, ports }: Host): Promise<FifoCommands> {
   const runtime = library.createRuntime(
     library.configOf('fifoCommand', { ...environment, CONSUMER: consumer }),
@@ -85,13 +85,13 @@ async function giveCommands(world: World): Promise<void> {
     const isInApp = plan.setup.billedBy === 'connect' && dice.isBelow(throughAppChance);
     const running = isInApp ? programs.filter(({ machine }) => machine.isRunning()) : [];
     const app = running[dice.below(running.length)];
-    tell(() => `an operator says${app ? ` to ${app.machine.name}` : ''}: fifo ${words}`);
+    tell(() => `an operator says${app ? ` to ${app.machine.name}` : ''}: streams ${words}`);
     const outcome = await (app
       ? Promise.race([call(changesOf(app.toolkit)).catch(() => undefined), app.machine.killed])
       : terminal(async (host) => call(await commandsOn(host))));
     tell(
       () =>
-        `fifo ${words}: ${outcome?.kind === 'refused' ? outcome.reason : (outcome?.kind ?? 'no answer')}`,
+        `streams ${words}: ${outcome?.kind === 'refused' ? outcome.reason : (outcome?.kind ?? 'no answer')}`,
     );
     return outcome?.kind === 'done' ? outcome.status : undefined;
   };
@@ -158,7 +158,7 @@ async function resumeBlocked(world: World): Promise<never> {
         seen.listedAtMs.set(stream, sinceMs());
         if (state !== 'blocked') continue;
         seen.givenUp.push({ key: world.keyOf(stream, last + 1), atMs: sinceMs() });
-        tell(() => `an operator says: fifo resume ${stream}`);
+        tell(() => `an operator says: streams resume ${stream}`);
         await commands.resume(stream);
       }
     });
