@@ -57,7 +57,8 @@ export type Subscription = {
   readonly retry?: true;
   readonly batch?: true;
   readonly commitEvery?: number;
-  readonly maxAttempts?: number;
+  /** A limit that is meant to be reached, with no back-off. */
+  readonly attempts?: number;
   /**
    * The handler runs at the isolation level SERIALIZABLE. It also reads and rewrites a shared
    * total, which a weaker level would corrupt.

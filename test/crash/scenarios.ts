@@ -125,7 +125,7 @@ const fifo = define({
   },
   poison: { calls: [publish({ ...first, fate: 'poison' }, second)] },
   skip: {
-    handler: { maxAttempts: 3 },
+    handler: { attempts: 3 },
     calls: [publish({ ...first, fate: 'skipped' }, second), call('skip', [first])],
   },
   send: { handler: { transaction, sends: true }, calls: [publish(first)] },

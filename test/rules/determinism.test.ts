@@ -31,8 +31,6 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
       'it stands in for an application with a steady load and slow handlers',
   },
   'sleeps by the machine’s clock': {
-    'test/dedup/integration/transactional-copies.long.test.ts':
-      'its clock passes the product’s timeouts on, and replaces the pauses',
     'test/backends/transports/integration/pull-close.test.ts':
       'its clock shortens the product’s own back-off',
     'test/deployables/support/careless-sink.ts': 'an error thrown in a timer is the subject',

@@ -98,16 +98,16 @@ function handlerOf(application: Application, subscription: Subscription) {
 
 export function subscribe(application: Application, subscription: Subscription) {
   const { ptk, mistake } = application;
-  const { name, topic, transaction, commitEvery = 1, maxAttempts = attempts } = subscription;
+  const { name, topic, transaction, commitEvery = 1 } = subscription;
   const handle = handlerOf(application, subscription);
   const options = {
     topic,
     fifo: {
       startAt: 1,
       ...(commitEvery > 1 && { commitEvery }),
-      ...(!subscription.retry && { maxAttempts }),
     },
     ...(subscription.retry && { retry: { attempts, minMs: 1_000, maxMs: 2_000 } }),
+    ...(subscription.attempts && { retry: { attempts: subscription.attempts, minMs: 0 } }),
     ...(subscription.serializable && { isolation: 'serializable' as const }),
   };
   if (!subscription.batch)

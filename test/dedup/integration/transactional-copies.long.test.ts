@@ -1,8 +1,7 @@
 import type { Firestore, Transaction } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
-import { ack, type Verdict } from '../../../src/shared/core/delivery.ts';
+import { ack, type Verdict, type VerdictHandler } from '../../../src/shared/core/delivery.ts';
 import { hash } from '../../../src/shared/core/message.ts';
-import type { System } from '../../../src/shared/core/ports.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { secondFirestore } from '../../support/databases/second-firestore.ts';
@@ -13,8 +12,7 @@ import {
   type TransactionalParts,
   transactionalDedup,
 } from '../../support/setups/transactional-dedup.ts';
-import { shortestTimeoutMs } from '../../support/time/clocks.ts';
-import { gate, manualSystem } from '../../support/time/manual-system.ts';
+import { manualSystem } from '../../support/time/manual-system.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const databases = await firestoreDatabases();
@@ -24,6 +22,16 @@ const second = secondFirestore(databases, databases.open().projectId);
 
 const context = () => ({ signal: new AbortController().signal });
 const message = testMessage({ attributes: { 'ptk-key': 'k' }, data: 'payment' });
+/** Delivers a copy to each process at once, and then again to those that found the key claimed. */
+async function deliverCopies(processes: readonly VerdictHandler[]): Promise<Verdict[]> {
+  const first = await Promise.all(processes.map((deliver) => deliver(message, context())));
+  return Promise.all(
+    processes.map((deliver, index) => {
+      const verdict = first[index] as Verdict;
+      return verdict.reason === 'inProgress' ? deliver(message, context()) : verdict;
+    }),
+  );
+}
 const counts = (verdicts: readonly Verdict[]) => {
   const count = (reason: string) => verdicts.filter((verdict) => verdict.reason === reason).length;
   return { processed: count('processed'), duplicate: count('duplicate'), all: verdicts.length };
@@ -53,6 +61,8 @@ const paying =
 const delegating = (db: Firestore, attempted: (times: number) => void = () => {}): Firestore =>
   ({
     collection: (path: string) => db.collection(path),
+    batch: () => db.batch(),
+    getAll: (...refs: Parameters<Firestore['getAll']>) => db.getAll(...refs),
     async runTransaction(work: (transaction: Transaction) => Promise<unknown>, options: object) {
       let attempts = 0;
       const counted = (transaction: Transaction) => {
@@ -72,46 +82,22 @@ async function withAccount(
 }
 
 describe('copies of one message at a transactional handler', () => {
-  test('50 concurrent copies on separate clients have one effect, with only short back-offs', async () => {
+  test('50 concurrent copies on separate clients have one effect, in one transaction', async () => {
     if (isOfficial) notRun('faults');
     const { client } = databases.open();
     const { balance } = await withAccount(client);
-    const pausesMs: number[] = [];
-    const won = gate();
-    const watched: System = {
-      ...system,
-      clock: {
-        ...system.clock,
-        after(delayMs, run) {
-          if (delayMs >= shortestTimeoutMs) return system.clock.after(delayMs, run);
-          // Makes each back-off last until the winning transaction has committed, however busy the
-          // machine is.
-          pausesMs.push(delayMs);
-          void won.opened.then(run);
-          return () => {};
-        },
-      },
-    };
     const processes = Array.from({ length: 50 }, client);
     await Promise.all(processes.map((db) => db.doc('accounts/a').get()));
     const attempts: number[] = [];
     const layers = processes.map((db) =>
-      layerOn(
-        delegating(db, (times) => attempts.push(times)),
-        { system: watched },
-      )(paying(db)),
+      layerOn(delegating(db, (times) => attempts.push(times)))(paying(db)),
     );
-    const verdicts = await Promise.all(
-      layers.map((deliver) => deliver(message, context()).finally(won.open)),
-    );
+    const verdicts = await deliverCopies(layers);
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 49, all: 50 });
     expect(await balance()).toBe(15);
-    expect(pausesMs.length).toBeGreaterThan(0);
-    expect(pausesMs.length).toBeLessThanOrEqual(49);
-    expect(Math.max(...pausesMs)).toBeLessThanOrEqual(200);
     // The Firestore client must make only one attempt at each transaction, because its own retries
     // back off for a second or more.
-    expect(Math.max(...attempts)).toBe(1);
+    expect(attempts).toEqual([1]);
   });
 
   test('of 20 concurrent copies with an expired dedup record, exactly one runs', async () => {
@@ -123,10 +109,8 @@ describe('copies of one message at a transactional handler', () => {
     });
     expect(await layerOn(db, parts(db))(paying(db))(message, context())).toEqual(ack('processed'));
     await manual.time.advance(60_000);
-    const verdicts = await Promise.all(
-      Array.from({ length: 20 }, client).map((own) =>
-        layerOn(own, parts(own))(paying(own))(message, context()),
-      ),
+    const verdicts = await deliverCopies(
+      Array.from({ length: 20 }, client).map((own) => layerOn(own, parts(own))(paying(own))),
     );
     expect(counts(verdicts)).toEqual({ processed: 1, duplicate: 19, all: 20 });
     expect(await balance()).toBe(25);

@@ -19,6 +19,7 @@ async function setUp() {
   return {
     ptk,
     db,
+    sender: `billing@${ptk.projectId}`,
     subscribe: (handle: TransactionHandler, name = 'billing') =>
       ptk.subscribe(name, handle, { topic: 'orders', transaction: true, retry: { minMs: 0 } }),
     /** Publishes one more copy of an order, and waits until it is handled. */
@@ -38,11 +39,10 @@ async function setUp() {
 }
 
 const out = (text: string, more: object = {}) => ({ topic: 'receipts', text, ...more });
-const sender = { 'ptk-sender': 'billing@orders' };
 
 describe('a message that a transactional handler sends', () => {
   test('is published once although the handler throws twice after sending', async () => {
-    const { subscribe, deliver, sent, entries } = await setUp();
+    const { sender, subscribe, deliver, sent, entries } = await setUp();
     const storedBefore: number[] = [];
     await subscribe(async (_, { send }) => {
       storedBefore.push(await entries());
@@ -53,12 +53,12 @@ describe('a message that a transactional handler sends', () => {
     await deliver();
     expect(storedBefore).toEqual([0, 0, 0]);
     expect(sent()).toEqual([
-      { text: 'receipt', attributes: { ...sender, 'ptk-key': 'k>0', colour: 'red' } },
+      { text: 'receipt', attributes: { 'ptk-sender': sender, 'ptk-key': 'k>0', colour: 'red' } },
     ]);
   });
 
   test('gets a key from its index among the sends, and may follow the handler’s writes', async () => {
-    const { db, subscribe, deliver, sent } = await setUp();
+    const { sender, db, subscribe, deliver, sent } = await setUp();
     const keys: string[] = [];
     await subscribe(async (_, { send, transaction }) => {
       transaction.set(db.doc('accounts/a'), { balance: 10 });
@@ -72,8 +72,8 @@ describe('a message that a transactional handler sends', () => {
         .map(({ attributes }) => `${attributes['ptk-sender']} ${attributes['ptk-key']}`)
         .sort();
     expect([keysIn('receipts'), keysIn('mails')]).toEqual([
-      ['billing@orders k>0', 'billing@orders k>2'],
-      ['billing@orders k>1'],
+      [`${sender} k>0`, `${sender} k>2`],
+      [`${sender} k>1`],
     ]);
   });
 
@@ -138,13 +138,16 @@ describe('a message that a transactional handler sends', () => {
   });
 
   test('gets a hash as its key if the incoming key has 1,024 bytes', async () => {
-    const { subscribe, deliver, sent } = await setUp();
+    const { sender, subscribe, deliver, sent } = await setUp();
     await subscribe((_, { send }) => send(out('x')));
     await deliver('payment', 'k'.repeat(1_024));
     expect(sent()).toEqual([
       {
         text: 'x',
-        attributes: { ...sender, 'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/) },
+        attributes: {
+          'ptk-sender': sender,
+          'ptk-key': expect.stringMatching(/^sha256:[\da-f]{64}$/),
+        },
       },
     ]);
   });

@@ -138,18 +138,8 @@ describe('a transactional handler on Firestore', () => {
     },
   );
 
-  test('a failure after a duplicate has succeeded leaves the dedup record done', async () => {
-    const { layer, handler, balance, marker } = setUp();
-    const overtaken: TransactionalHandler<Transaction> = async () => {
-      await layer()(handler)(message, context());
-      throw new Error('boom');
-    };
-    expect(await layer()(overtaken)(message, context())).toEqual(ack('duplicate'));
-    expect([await balance(), (await marker())?.state]).toEqual([10, 'done']);
-  });
-
   test.each([nack('early'), deadLetter('refused', 'no')])(
-    'a verdict other than ack ($kind) writes nothing and is returned',
+    'a verdict other than ack ($kind) commits nothing, frees the key and is returned',
     async (verdict) => {
       const { layer, account, balance, marker } = setUp();
       const handler: TransactionalHandler<Transaction> = async (_, { transaction }) => {
@@ -157,7 +147,10 @@ describe('a transactional handler on Firestore', () => {
         return verdict;
       };
       expect(await layer()(handler)(message, context())).toMatchObject(verdict);
-      expect([await balance(), await marker()]).toEqual([undefined, undefined]);
+      expect([await balance(), await marker()]).toEqual([
+        undefined,
+        expect.objectContaining({ state: 'failed', attempts: 0 }),
+      ]);
     },
   );
 
@@ -263,6 +256,30 @@ describe('a transactional handler on Firestore', () => {
 });
 
 describe('a transactional handler on Firestore: time', () => {
+  test('a failure after a duplicate has taken over and succeeded leaves the dedup record done', async () => {
+    const db = timed.open().client();
+    const parts = { consumer: 'c', ...firestoreKeyStores(db, manual.clock), log: silentLog };
+    const effects = db.collection('effects');
+    const write: TransactionalHandler<Transaction> = async (_, { transaction }) =>
+      void transaction.create(effects.doc(), {});
+    let second: unknown;
+    // This clock never advances, so the process never renews its lease.
+    const frozen = { ...manual, clock: manualSystem().clock };
+    const overtaken = transactionalDedup({ ...parts, system: frozen })(async (...given) => {
+      await write(...given);
+      await manual.time.advance(60_001);
+      second = await transactionalDedup({ ...parts, system: manual })(write)(message, context());
+      throw new Error('boom');
+    });
+    expect([await overtaken(message, context()), second]).toEqual([
+      nack('failed'),
+      ack('processed'),
+    ]);
+    expect((await db.doc(`ptk-dedup/c~${hash('k')}`).get()).get('state')).toBe('done');
+    expect(await overtaken(message, context())).toEqual(ack('duplicate'));
+    expect((await effects.get()).size).toBe(1);
+  });
+
   test('a finished key expires by the store’s clock, even if its record still exists', async () => {
     const db = timed.open().client();
     const store = firestoreKeyStores(db, manual.clock);

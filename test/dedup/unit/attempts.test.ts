@@ -38,16 +38,17 @@ test('a message that keeps crashing its process is dead-lettered after `maxAttem
 
 const layers = () => {
   const system = manualSystem();
-  const store = memoryKeyStores(memoryRecordStore<DedupRecord>(system.clock));
+  const stores = memoryKeyStores(memoryRecordStore<DedupRecord>(system.clock));
+  const parts = { consumer: 'c', ...stores, system, log: silentLog, options: { maxAttempts: 2 } };
   return {
     system,
-    layer: transactionalDedup<undefined>({
-      consumer: 'c',
-      ...store,
-      system,
-      log: silentLog,
-      options: { maxAttempts: 2 },
-    }),
+    layer: transactionalDedup<undefined>(parts),
+    /** A process whose clock never advances, so that it never renews a lease. */
+    dying: () =>
+      transactionalDedup<undefined>({
+        ...parts,
+        system: { ...system, clock: manualSystem().clock },
+      }),
   };
 };
 
@@ -62,10 +63,10 @@ test('a transactional handler counts a thrown error as an attempt, but not a ret
 });
 
 test('a transactional handler counts a crashed run as an attempt', async () => {
-  const { system, layer } = layers();
+  const { system, layer, dying } = layers();
   for (let process = 1; process <= 2; process++) {
     const begun = new Promise<void>((resolve) => {
-      void layer(() => {
+      void dying()(() => {
         resolve();
         return new Promise(() => {});
       })(testMessage(), context());

@@ -14,13 +14,16 @@ const silent = () => new Promise<never>(() => {});
 
 type Transact = KeyStores<undefined>['batchTransactions']['transact'];
 
-/** Delivers a message whose claim succeeds. @param get replaces the reads of its record */
-function setUp(transact: Transact, handler = counting(), get?: typeof silent) {
+/** Delivers a message. @param isSilent no call of the record store is answered */
+function setUp(transact: Transact, handler = counting(), isSilent = () => false) {
   const system = manualSystem();
   const records = memoryRecordStore<DedupRecord>(system.clock);
   const layer = transactionalDedup<undefined>({
     consumer: 'c',
-    records: { ...records, get: get ?? records.get },
+    records: {
+      get: (key) => (isSilent() ? silent() : records.get(key)),
+      put: (...call) => (isSilent() ? silent() : records.put(...call)),
+    },
     batchTransactions: { transact },
     system,
     log: silentLog,
@@ -33,7 +36,12 @@ function setUp(transact: Transact, handler = counting(), get?: typeof silent) {
 
 describe('a transactional handler whose store does not respond', () => {
   test('nacks after both the transaction and the read-back time out', async () => {
-    const { system, verdicts } = setUp(silent, counting(), silent);
+    let hasBegun = false;
+    const transact = () => {
+      hasBegun = true;
+      return silent();
+    };
+    const { system, verdicts } = setUp(transact, counting(), () => hasBegun);
     await system.time.advance(1_999);
     expect(verdicts).toEqual([]);
     await system.time.advance(1);
@@ -91,7 +99,7 @@ test('a transactional handler whose store fails fast shares its retries and nack
   await system.time.advance(1);
   const first = calls;
   await system.time.advance(2_000);
-  expect([verdicts, first, calls - first < 10]).toEqual([[], 200, true]);
+  expect([verdicts, first, calls - first < 10]).toEqual([[], 100, true]);
   await system.time.advance(10_000);
   expect(verdicts).toEqual(Array(100).fill(nack('storeUnavailable')));
 });
@@ -115,5 +123,5 @@ test('a transactional handler whose store answers leaves no timer behind', async
     log: silentLog,
   })(counting());
   expect(await deliver(testMessage(), context())).toEqual(ack('processed'));
-  expect([count, timers.size]).toEqual([4, 0]);
+  expect([count, timers.size]).toEqual([5, 0]);
 });

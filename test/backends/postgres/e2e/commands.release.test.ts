@@ -287,7 +287,7 @@ describe('the choice of the database', () => {
       expect.soft(Object.fromEntries(await Promise.all(results))).toEqual(expected);
     };
     await expectResults(await fullUrl(), {
-      'fifo blocked': 0,
+      'streams blocked': 0,
       'subscriptions pause other': refused,
       'relay --once': refused,
     });
