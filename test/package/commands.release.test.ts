@@ -72,7 +72,6 @@ const uses: readonly (readonly [string, string])[] = [
     '1: pubsub-toolkit redrive: cannot pull dead letters from',
   ],
   ['streams blocked', '0: no stream is blocked'],
-  ['delay plan --rate 10', '0: 10 messages a second need 1 queue'],
   ['plan --rate 10', 'A month costs about'],
   ['delay list', '0: '],
   ['relay --once', '0: published 0'],

@@ -57,7 +57,9 @@ test('the command finds pg, and migrates a Postgres server', async () => {
     GOOGLE_CLOUD_PROJECT: 'shop',
   };
   await command('migrate', env);
-  expect(await command('fifo blocked --consumer billing', env)).toContain('no stream is blocked');
+  expect(await command('streams blocked --consumer billing', env)).toContain(
+    'no stream is blocked',
+  );
 });
 
 test('the commands that doctor suggests repair the emulator', async () => {

@@ -19,7 +19,7 @@ test('exported types that the runtime also uses gain no member by accident', asy
     return `${name}: ${[...members].sort().join(' ')}\n`;
   });
   const advice =
-    'An exported member can never be removed. Put internal wiring in an unexported type, and list only members meant for users';
+    'Users may rely on any exported member. Put internal wiring in an unexported type, and list only members meant for users';
   await expect([...new Set(lines)].sort().join(''), advice).toMatchFileSnapshot(
     'exported-types.txt',
   );

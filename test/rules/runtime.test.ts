@@ -28,9 +28,9 @@ const callers = (pattern: RegExp): string[] =>
   programs.filter((path) => callsIn(textOf(path), pattern).length > 0);
 
 const storeFactory =
-  /^((firestore|redis|rest|twoTier|memory)\w*(Store|Inbox|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
+  /^((firestore|redis|rest|twoTier|memory)\w*(Store|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
-  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Inbox|InboxFifo|(Runtime)?(Outbox|Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|transactionalFifoWith)$/;
+  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|(Runtime)?(Outbox|Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|transactionalFifoWith)$/;
 const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {

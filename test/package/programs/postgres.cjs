@@ -1,6 +1,6 @@
 const { registerHooks } = require('node:module');
 
-// Inbox, outbox, stream and delay on a pool, from CommonJS; prints what was handled, and which of
+// Transaction, outbox, stream and delay on a pool, from CommonJS; prints what was handled, and which of
 // Google's clients were loaded.
 const clients = new Set();
 registerHooks({
