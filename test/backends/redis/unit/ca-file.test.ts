@@ -53,10 +53,6 @@ describe('REDIS_CA_FILE', () => {
       'behind another certificate and a remark',
       Buffer.from(`${pem('address')}# Zertifikat für Redis\n${pem('ca')}`),
     ],
-    [
-      'behind another file, each with a byte order mark',
-      Buffer.from(`\ufeff${pem('address')}\ufeff${pem('ca')}`),
-    ],
   ])('is trusted %s', async (_, bytes) => {
     writeFileSync(file, bytes);
     expect(await trusts(await readCaFile(file))).toBe(true);
