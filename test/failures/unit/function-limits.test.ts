@@ -1,0 +1,113 @@
+import { once } from 'node:events';
+import { describe, expect, test, vi } from 'vitest';
+import type { Sink } from '../../../src/runtime/consume/layers.ts';
+import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
+import { collected } from '../../support/data/collected.ts';
+import { virtualService } from '../../support/setups/memory-runtimes.ts';
+
+// Only the variables of a function set the limits of a key apart from those of a stream.
+
+const fail = () => Promise.reject(new Error('down'));
+const inStream = (seq: number) => ({ 'ptk-stream': 's', 'ptk-seq': `${seq}`, 'ptk-epoch': '1' });
+
+/** Starts the `fifo` function, and a connection that inspects its database. */
+async function started(variables: Record<string, string>, sink: Sink, settings: object = {}) {
+  const metadata = { pushConfig: { pushEndpoint: 'https://orders.invalid/' }, ...settings };
+  const { start, startFifoFunction, settled, advance } = virtualService({ metadata });
+  const instance = await settled(startFifoFunction({ SUBSCRIPTION: 'orders', ...variables }, sink));
+  const { ptk, firestore, clock } = start({ relay: false });
+  const push = async (key: string, attributes = {}) => {
+    const message = {
+      messageId: key,
+      data: btoa(key),
+      attributes: { 'ptk-key': key, ...attributes },
+    };
+    const body = { subscription: 'projects/shop/subscriptions/orders', message };
+    return (await settled(instance.push({ headers: {}, body }))).status;
+  };
+  /** Lets ten minutes pass, and runs the work that has become due. */
+  const later = async () => {
+    await advance(600_000);
+    await settled(Promise.resolve(instance.commands?.['/sweep']?.()));
+  };
+  return {
+    push,
+    later,
+    /** Pushes a message until it is acked, at most five times. */
+    async deliver(key: string, attributes = {}) {
+      for (let left = 5; left > 0 && (await push(key, attributes)) !== 204; left--) await later();
+    },
+    letters: () => settled(collected(ptk.deadLetters.list())),
+    retryNow: (key: string) => settled(ptk.retryNow('orders', key)),
+    retrying: async () =>
+      (await settled(firestoreStore(firestore, clock).inspect.begin().retryingRuns(5))).rows,
+  };
+}
+
+describe.each(['lease', 'inbox'])('with DEDUP_MODE=%s', (DEDUP_MODE) => {
+  test('a lower DEDUP_MAX_ATTEMPTS dead-letters a message of a stream', async () => {
+    const runs: string[] = [];
+    const { deliver, letters } = await started(
+      { DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '2', FIFO_MAX_ATTEMPTS: '4' },
+      async ({ messageId }, { attempt }) => {
+        runs.push(`${messageId}${attempt}`);
+        if (messageId === 'a') await fail();
+      },
+    );
+    await deliver('a', inStream(1));
+    await deliver('b', inStream(2));
+    expect(runs).toEqual(['a1', 'a2', 'b1']);
+    expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts' }]);
+  });
+
+  test('DEDUP_MAX_RUN_MS aborts the signal of a handler, whose attempt fails', async () => {
+    const reasons: string[] = [];
+    const { deliver, letters } = await started(
+      { DEDUP_MODE, DEDUP_MAX_RUN_MS: '1000', DEDUP_MAX_ATTEMPTS: '1' },
+      async (_, { signal }) => {
+        await once(signal, 'abort');
+        reasons.push(signal.reason.message);
+        signal.throwIfAborted();
+      },
+    );
+    await deliver('a');
+    expect(reasons).toEqual(['the handler exceeded maxRunMs (1000 ms)']);
+    expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts' }]);
+  });
+
+  test('after the last of DEDUP_MAX_ATTEMPTS, retryNow is refused until the redelivery gives the message up', async () => {
+    const sink = vi.fn(fail);
+    const one = await started({ DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '1' }, sink);
+    await one.push('a');
+    expect(await one.retrying()).toMatchObject([{ canRetryNow: false }]);
+    expect(await one.retryNow('a')).toMatchObject({ outcome: 'refused', reason: 'exhausted' });
+    await one.deliver('a');
+    expect(await one.retryNow('a')).toMatchObject({ outcome: 'refused', reason: 'dead-letter' });
+    expect(sink).toHaveBeenCalledOnce();
+  });
+});
+
+test("a DEDUP_MAX_ATTEMPTS below the dead-letter policy's limit also limits stored retries", async () => {
+  const sink = vi.fn(fail);
+  const { push, later, letters } = await started(
+    { DEDUP_MAX_ATTEMPTS: '2', TASK_QUEUES: 'projects/shop/locations/here/queues/retries' },
+    sink,
+    { deadLetterPolicy: { deadLetterTopic: 'projects/shop/topics/dead', maxDeliveryAttempts: 5 } },
+  );
+  expect(await push('a')).toBe(204);
+  await later();
+  expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 2 }]);
+  expect(sink).toHaveBeenCalledTimes(2);
+});
+
+test.each([{}, inStream(1)])(
+  'external effects are not repeated after an abort by DEDUP_MAX_RUN_MS (%j)',
+  async (attributes) => {
+    const sink = vi.fn<Sink>((_, { signal }) => once(signal, 'abort').then(fail));
+    const variables = { DEDUP_MAX_RUN_MS: '5000', DEDUP_EFFECTS: 'external' };
+    const { deliver, letters } = await started(variables, sink);
+    await deliver('a', attributes);
+    expect(await letters()).toMatchObject([{ key: 'a', reason: 'abandoned' }]);
+    expect(sink).toHaveBeenCalledOnce();
+  },
+);
