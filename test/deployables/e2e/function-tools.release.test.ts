@@ -58,7 +58,7 @@ test('the tools accept a route with delayed messages, and report a second route 
 
   await publish('denied', numbered('t', 1));
   await expect.poll(async () => (await ptk.streams.status('billing', 't')).state).toBe('blocked');
-  for (const words of [['status'], ['doctor'], ['fifo', 'blocked'], ['message', 'denied']])
+  for (const words of [['status'], ['doctor'], ['streams', 'blocked'], ['message', 'denied']])
     expect.soft((await command(...words))[1]).toMatch(/SinkError \(HTTP_401\)\n.*SINK_AUDIENCE/);
 });
 
