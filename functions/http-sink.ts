@@ -52,7 +52,7 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
  * with `Retry-After`, so that the attempt limits end the retries.
  * @throws INVALID_SETTINGS
  */
-export function httpSink(
+export async function httpSink(
   sink: string,
   isQuoted: boolean,
   {
@@ -61,7 +61,7 @@ export function httpSink(
     isRoute = false,
     allowsPlainHttp = false,
   }: HttpSinkSettings,
-): Handler {
+): Promise<Handler> {
   const url = URL.canParse(sink) ? new URL(sink) : undefined;
   if (!url || url.username || url.password)
     throw invalid(
@@ -70,7 +70,7 @@ export function httpSink(
   if (url.protocol === 'http:' && !allowsPlainHttp && !isLoopback(url))
     throw invalid(`SINK is "${withoutSecret(sink)}"; http:// is allowed for loopback only`);
   const authorize = audience === '' ? undefined : idTokens(audience, system.clock);
-  const post = createHttpClient(url, system.clock);
+  const post = await createHttpClient(url, system.clock);
   return async (message, context) => {
     const authorization = await authorize?.();
     const { attempt = 1 } = context;

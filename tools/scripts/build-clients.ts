@@ -11,6 +11,7 @@ const entries: Readonly<Record<ClientName, string>> = {
   // them.
   redis: '@redis/client',
   tasks: './tools/scripts/build-tasks-entry.ts',
+  undici: 'undici',
 };
 
 /**

@@ -56,6 +56,7 @@ const deployables = [
       'json-p3',
       'pg',
       'redis',
+      'undici',
     ],
     files: [],
     scripts: { start: 'functions-framework' },

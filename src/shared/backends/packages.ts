@@ -5,7 +5,7 @@ import { join, sep } from 'node:path';
 /** Where a deployable has its bundled clients (`tools/scripts/build-clients.ts`). */
 export const clientsFolder = 'ptk-clients';
 
-export type ClientName = 'auth' | 'firestore' | 'pubsub' | 'redis' | 'tasks';
+export type ClientName = 'auth' | 'firestore' | 'pubsub' | 'redis' | 'tasks' | 'undici';
 
 let bundles: NodeJS.Require | undefined;
 

@@ -53,7 +53,7 @@ test('without --host, dev does not warn, and names why a sink gave no answer', a
   const { port } = sink.address() as AddressInfo;
   const dev = await startDev([`--route=orders=http://127.0.0.1:${port}/?token=secret`]);
   await dev.publish('orders', 'x', { 'ptk-key': 'one' });
-  await expect.poll(dev.output).toMatch(/failed code=UND_ERR_SOCKET .* reason=.*socket hang up/);
+  await expect.poll(dev.output).toMatch(/failed code=UND_ERR_SOCKET .* reason=.*other side closed/);
   expect(dev.env.PUBSUB_EMULATOR_HOST).toMatch(/^127\.0\.0\.1:/);
   expect(dev.output()).not.toMatch(/authentication|secret/);
 });

@@ -158,6 +158,8 @@ test('only known lines of the bundles depend on their folder', () => {
     .flatMap((file) => readFileSync(join(folder, file), 'utf8').split('\n'))
     .filter((line) => /\b__(dir|file)name\b/.test(line));
   expect(lines.map((line) => line.trim()).sort()).toEqual([
+    // For the stack traces of undici's `fetch`, which the deployables do not call.
+    expect.stringContaining('const currentFilename'),
     // For clients that are made from `.proto` files; Google's clients pass JSON.
     expect.stringContaining('const googleProtoFilesDir'),
     // For gRPC's load reports and its channelz service, which the deployables do not use.

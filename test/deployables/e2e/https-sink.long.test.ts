@@ -51,6 +51,12 @@ test.each([
   ['directly by default', { NODE_USE_ENV_PROXY: '0' }, []],
   ['through the proxy with NODE_USE_ENV_PROXY', withProxy, [`Basic ${btoa('me:secret')}`]],
   ['directly with no_proxy', { ...withProxy, no_proxy: 'localhost' }, []],
+  ['directly with a list in NO_PROXY', { ...withProxy, NO_PROXY: 'other, *.Localhost' }, []],
+  [
+    'through the proxy if no_proxy names another port',
+    { ...withProxy, no_proxy: 'localhost:1' },
+    [`Basic ${btoa('me:secret')}`],
+  ],
 ])('an HTTPS sink is called %s, over one connection', async (_, variables, tunnels) => {
   const { seen, push } = await deployed('localhost', variables);
   expect([await push(), await push()]).toEqual([true, true]);

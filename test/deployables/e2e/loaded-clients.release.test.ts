@@ -76,7 +76,7 @@ const message = (data?: string, isDelayed = false) => {
 };
 
 const heavy =
-  /node_modules\/(@google-cloud\/(?!functions)[^/]+|@grpc|@redis|@opentelemetry|google-[^/]+|protobufjs|json-p3)\//;
+  /node_modules\/(@google-cloud\/(?!functions)[^/]+|@grpc|@redis|@opentelemetry|google-[^/]+|protobufjs|json-p3|undici)\//;
 type Target = Parameters<typeof startFunction>[0] | 'appengine';
 
 /**
@@ -109,6 +109,14 @@ test.each<[Target, Env, string[]]>([
   ['appengine', {}, ['firestore', 'pubsub', 'tasks']],
 ])('%s with %j loads the bundles %j, and no installed client', async (target, env, bundled) => {
   expect(await loadedBy(target, env)).toEqual({ bundled, installed: [] });
+});
+
+test('a function with an HTTP sink loads undici, from its bundle', async () => {
+  const sink = createServer((_, response) => response.writeHead(204).end());
+  await once(sink.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => sink.close().closeAllConnections());
+  const SINK = `http://127.0.0.1:${(sink.address() as AddressInfo).port}/`;
+  expect(await loadedBy('dedup', { SINK })).toEqual({ bundled: ['undici'], installed: [] });
 });
 
 test('the transaction of an inbox takes the values of the package that its handler imports', async () => {

@@ -1,20 +1,25 @@
+import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { createServer as createTlsServer } from 'node:tls';
 import { brotliCompressSync, deflateSync, gzipSync } from 'node:zlib';
-import { describe, expect, onTestFinished, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import {
   failureCodeOf,
   failureTextOf,
   headStartMsOf,
-  idleMsOf,
-  proxyOf,
 } from '../../../functions/decide-http-client.ts';
 import { createHttpClient, type Post } from '../../../functions/http-client.ts';
 import { causeCodesOf } from '../../../src/shared/core/errors.ts';
 import { refusingAddress } from '../../support/servers/refusing-port.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
+
+/** undici measures its time limits with a clock of its own, which is exact to a second. */
+const undiciTime: { tick(ms: number): void } = createRequire(import.meta.url)(
+  'undici/lib/util/timers.js',
+);
 
 type Answer = (socket: Socket) => unknown;
 
@@ -60,8 +65,8 @@ const bodyOf = (bytes: number) =>
 function clientOf(url: string) {
   const system = manualSystem();
   const client = createHttpClient(new URL(url), system.clock);
-  const post = (more: Partial<Post> = {}) =>
-    client({
+  const post = async (more: Partial<Post> = {}) =>
+    (await client)({
       headers,
       body: '{}',
       signal: new AbortController().signal,
@@ -187,20 +192,28 @@ describe('the HTTP client', () => {
     expect([await result(), sockets.length]).toEqual(['204 ', 1]);
   });
 
-  test('closes a connection that the server would close within two seconds', async () => {
-    const { url, sockets } = await rawServer(responds('200 OK\r\nkeep-alive: max=9, timeout=2'));
-    await clientOf(url).post();
-    await expect.poll(() => sockets[0]?.closed).toBe(true);
-  });
+  test.each([1, 2])(
+    'closes a connection that the server would close after %i s',
+    async (seconds) => {
+      const { url, sockets } = await rawServer(
+        responds(`200 OK\r\nkeep-alive: max=9, timeout=${seconds}`),
+      );
+      await clientOf(url).post();
+      await expect.poll(() => sockets[0]?.closed).toBe(true);
+    },
+  );
 
   test.each([
     [undefined, 4_000],
     ['timeout=5', 3_000],
-    ['timeout=1', 0],
     ['max=100, timeout=72', 70_000],
     ['timeout=86400', 600_000],
-  ])('keeps a connection with the Keep-Alive header %j for %i ms', (header, ms) => {
-    expect(idleMsOf(header)).toBe(ms);
+  ])('keeps a connection with the Keep-Alive header %j for %i ms', async (header, ms) => {
+    const timers = vi.spyOn(globalThis, 'setTimeout');
+    onTestFinished(() => timers.mockRestore());
+    const { url } = await rawServer(responds(`200 OK${header ? `\r\nkeep-alive: ${header}` : ''}`));
+    await clientOf(url).post();
+    await expect.poll(() => timers.mock.calls.map(([, delayMs]) => delayMs)).toContain(ms);
   });
 
   test.each<[string, Answer, string]>([
@@ -217,22 +230,34 @@ describe('the HTTP client', () => {
 
   test('gives up on a TLS handshake after 10 s', async () => {
     const { url, sockets } = await rawServer(() => {});
-    const { result, time } = clientOf(url.replace('http', 'https'));
+    const { result } = clientOf(url.replace('http', 'https'));
     const ended = result();
     await expect.poll(() => sockets).toHaveLength(1);
-    await time.advance(10_000);
+    undiciTime.tick(0);
+    undiciTime.tick(11_000);
     expect(await ended).toBe('UND_ERR_CONNECT_TIMEOUT');
     await expect.poll(() => sockets[0]?.closed).toBe(true);
   });
 
   test('gives up on a response after 300 s', async () => {
     const { url, requests, sockets } = await rawServer(() => {});
-    const { result, time } = clientOf(url);
+    const { result } = clientOf(url);
     const ended = result();
     await expect.poll(() => requests).toHaveLength(1);
-    await time.advance(300_000);
+    undiciTime.tick(0);
+    undiciTime.tick(301_000);
     expect(await ended).toBe('UND_ERR_HEADERS_TIMEOUT');
     await expect.poll(() => sockets[0]?.closed).toBe(true);
+  });
+
+  test('waits for a response that takes four minutes', async () => {
+    const { url, requests, sockets } = await rawServer(() => {});
+    const ended = clientOf(url).result();
+    await expect.poll(() => requests).toHaveLength(1);
+    undiciTime.tick(0);
+    undiciTime.tick(240_000);
+    responds('200 OK')(sockets[0] as Socket);
+    expect(await ended).toBe('200 ');
   });
 
   test('gives a sink on this machine 20 ms to respond before it sends a large body', async () => {
@@ -248,11 +273,25 @@ describe('the HTTP client', () => {
 
   test('sends a large body to a sink that responds before it reads', async () => {
     const { url, sockets, requests } = await rawServer(() => {});
-    const response = clientOf(url).post({ body: bodyOf(1_000_001) });
+    const { post, time } = clientOf(url);
+    const response = post({ body: bodyOf(1_000_001) });
     await expect.poll(() => sockets[0]?.bytesRead).toBeGreaterThan(0);
     responds('202 Accepted\r\nconnection: close')(sockets[0] as Socket);
     expect((await response).status).toBe(202);
+    await time.advance(20);
     await expect.poll(() => requests[0]?.length).toBeGreaterThan(1_000_001);
+  });
+
+  test('keeps the text of a refusal that comes before a large body, and frees the body', async () => {
+    const { url, sockets } = await rawServer(() => {});
+    const { post, time } = clientOf(url);
+    const body = bodyOf(1_000_001);
+    const response = post({ body });
+    await expect.poll(() => sockets[0]?.bytesRead).toBeGreaterThan(0);
+    responds('422 No', 'why')(sockets[0] as Socket);
+    expect(await response).toMatchObject({ status: 422, errorBody: 'why' });
+    await time.advance(20);
+    await expect.poll(() => body.length).toBe(0);
   });
 
   test('frees a large body once it is sent, or once its request has failed', async () => {
@@ -272,6 +311,18 @@ describe('the HTTP client', () => {
     const { url, sockets } = await rawServer(() => stop.abort(new Error('too late')));
     await expect(clientOf(url).post({ signal: stop.signal })).rejects.toThrow('too late');
     await expect.poll(() => sockets[0]?.closed).toBe(true);
+  });
+
+  test('does not send a request whose signal aborts while it connects', async () => {
+    const { url, requests } = await rawServer(responds('204 No Content'));
+    const post = await createHttpClient(new URL(url), manualSystem().clock);
+    const stop = new AbortController();
+    const call = { headers, body: '{}', errorBodyBytes: 0 };
+    const aborted = post({ ...call, signal: stop.signal });
+    stop.abort(new Error('too late'));
+    await expect(aborted).rejects.toThrow('too late');
+    await post({ ...call, signal: new AbortController().signal });
+    expect(requests).toHaveLength(1);
   });
 
   test('does not wait for the body of a success, and closes the connection if it never ends', async () => {
@@ -297,22 +348,19 @@ describe('the HTTP client', () => {
     expect(await clientOf(url).result()).toBe(`500 ${'x'.repeat(1_000)}`);
   });
 
-  test("names each address that failed, and never a proxy's password", () => {
-    const errors = [new Error('no ::1'), new Error('no tunnel via http://me:secret@proxy:1')];
-    expect(failureTextOf(new AggregateError(errors))).toBe('no ::1, no tunnel via http://proxy:1');
+  test('names each address that failed', () => {
+    const errors = [new Error('no ::1'), new Error('no 127.0.0.1')];
+    expect(failureTextOf(new AggregateError(errors))).toBe('no ::1, no 127.0.0.1');
   });
 
-  test.each([
-    ['https://a.example/', { https_proxy: 's', http_proxy: 'p' }, 's'],
-    ['https://a.example/', { HTTP_PROXY: 'p' }, 'p'],
-    ['http://a.example/', { HTTPS_PROXY: 's' }, undefined],
-    ['https://a.example/', { http_proxy: 'p', no_proxy: '*' }, undefined],
-    ['https://b.a.example/', { http_proxy: 'p', NO_PROXY: 'other, A.example' }, undefined],
-    ['https://a.example/', { http_proxy: 'p', no_proxy: '*.a.example:443' }, undefined],
-    ['https://a.example/', { http_proxy: 'p', no_proxy: 'a.example:8443' }, 'p'],
-    ['https://ba.example/', { http_proxy: 'p', no_proxy: 'a.example' }, 'p'],
-    ['http://[::1]:81/', { http_proxy: 'p', no_proxy: '[::1]' }, undefined],
-  ])('reaches %s with %j through the proxy %s', (url, environment, proxy) => {
-    expect(proxyOf(new URL(url), environment)).toBe(proxy);
+  test("leaves Node's own dispatcher to fetch", () => {
+    const program = `
+      const { createHttpClient } = await import('./functions/http-client.ts');
+      await createHttpClient(new URL('http://127.0.0.1/'));
+      const { Agent, getGlobalDispatcher } = await import('undici');
+      console.log(getGlobalDispatcher() instanceof Agent);`;
+    const cwd = new URL('../../..', import.meta.url);
+    const output = execFileSync(process.execPath, ['--input-type=module', '-e', program], { cwd });
+    expect(String(output)).toBe('false\n');
   });
 });
