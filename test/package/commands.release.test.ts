@@ -65,11 +65,11 @@ const uses: readonly (readonly [string, string])[] = [
   ['emulator env', '0: export PUBSUB_EMULATOR_HOST='],
   ['console --port none', '2: pubsub-toolkit console: --port is "none"'],
   ['dev', '2: pubsub-toolkit dev: --route is required'],
-  ['demo', '1: pubsub-toolkit demo: the demo runs only in a checkout of the repository'],
+  ['demo', '2: pubsub-toolkit demo: the demo runs only in a checkout of the repository'],
   ['dead-letters groups', '0: 0 dead letters in the database'],
   [
     'redrive --subscription dead --list',
-    '1: pubsub-toolkit redrive: cannot pull dead letters from',
+    '2: pubsub-toolkit redrive: cannot pull dead letters from',
   ],
   ['streams blocked', '0: no stream is blocked'],
   ['plan --rate 10', 'A month costs about'],
