@@ -198,7 +198,9 @@ describe('the HTTP client', () => {
       const { url, sockets } = await rawServer(
         responds(`200 OK\r\nkeep-alive: max=9, timeout=${seconds}`),
       );
-      await clientOf(url).post();
+      const { post } = clientOf(url);
+      for (const _ of [1, 2]) await post().then(() => new Promise(setImmediate));
+      expect(sockets).toHaveLength(2);
       await expect.poll(() => sockets[0]?.closed).toBe(true);
     },
   );
