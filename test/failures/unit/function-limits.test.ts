@@ -108,6 +108,8 @@ test.each([{}, inStream(1)])(
     const { deliver, letters } = await started(variables, sink);
     await deliver('a', attributes);
     expect(await letters()).toMatchObject([{ key: 'a', reason: 'abandoned' }]);
-    expect(sink).toHaveBeenCalledOnce();
+    expect(sink.mock.calls.map(([, { signal }]) => signal.reason.message)).toEqual([
+      'the handler exceeded maxRunMs (5000 ms)',
+    ]);
   },
 );
