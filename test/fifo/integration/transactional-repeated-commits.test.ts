@@ -4,7 +4,6 @@ import { ack, deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
-import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { storeUnderTest } from '../../support/databases/store-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
@@ -134,16 +133,14 @@ test.for([
   },
 );
 
-// Postgres can park a message of any size.
-if (onFirestore)
-  test('a handler that asked for a retry is not called again if its message is too large to park', async () => {
-    const { handle, state } = await consumer(() => retry({ delayMs: 60_000 }));
-    const verdict = await handle({ ...numbered(1), data: Buffer.alloc(2_000_000) }, context());
-    expect({ verdict, ...(await state()) }).toMatchObject({
-      verdict: { kind: 'nack' },
-      runs: [1],
-      effects: [],
-      parked: [],
-      cursor: { last: 0, attempts: 0, wait: { seq: 1 } },
-    });
+test('a handler that asked for a retry is not called again if its message is too large to park', async () => {
+  const { handle, state } = await consumer(() => retry({ delayMs: 60_000 }));
+  const verdict = await handle({ ...numbered(1), data: Buffer.alloc(2_000_000) }, context());
+  expect({ verdict, ...(await state()) }).toMatchObject({
+    verdict: { kind: 'nack' },
+    runs: [1],
+    effects: [],
+    parked: [],
+    cursor: { last: 0, attempts: 0, wait: { seq: 1 } },
   });
+});

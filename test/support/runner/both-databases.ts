@@ -15,6 +15,8 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
     'It is about the roles that Terraform grants on Firestore',
   'test/operator/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
   'test/dedup/integration/transactional-sends.test.ts': 'It reads and writes Firestore documents',
+  'test/fifo/integration/transactional-repeated-commits.test.ts':
+    'On Postgres a transaction locks the cursor, and renews no lease',
   'test/fifo/integration/transactional-sends.test.ts': 'It rewrites a Firestore document',
   'test/outbox/integration/compact-streams.long.test.ts':
     'Only Firestore keeps messages in counters',
@@ -65,7 +67,6 @@ export const storeDependent: readonly string[] = [
   'test/connect/integration/wrapped-transactions.test.ts',
   'test/delay/integration/cancel-in-transaction.long.test.ts',
   'test/outbox/integration/flush-epochs.test.ts',
-  'test/fifo/integration/transactional-repeated-commits.test.ts',
   // These files test CLI commands.
   'test/cli/integration/writing-commands.release.test.ts',
   'test/cli/e2e/doctor-live-steps.release.test.ts',

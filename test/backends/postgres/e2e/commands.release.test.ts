@@ -350,7 +350,7 @@ describe('the choice of the database', () => {
       expect.not.stringContaining('Firestore'),
       expect.stringMatching(onlyPlace),
     ]);
-    expect(await runCommand([...blocked, ...flags], noPg)).toEqual([1, '', install]);
+    expect(await runCommand([...blocked, ...flags], noPg)).toEqual([2, '', install]);
     expect(await runCommand(blocked, noPg)).toEqual([0, none, install]);
     expect(await runCommand(['doctor'], noPg)).toEqual([
       1,
