@@ -164,7 +164,7 @@ type Decide = (pulled: Pulled & { readonly letter?: DeadLetterRecord }) => Promi
 const keepOld =
   (parts: RedriveParts): Decide =>
   async ({ info }) => {
-    if (!info.evidence)
+    if (!info.evidence && !isUnhandled(info))
       return left('there is no earlier result to keep; --as accept-new sends it again');
     if (isUnhandled(info) && !parts.namesUnhandled && parts.messageIds.size === 0)
       return left(
@@ -370,6 +370,7 @@ async function recordDecision(
     // A redrive does not publish a message that a replay has handled.
     if (runs?.isHandled) return { kind: 'settled', note: 'but not sent: a replay has handled it' };
     if (info.documentId !== undefined) return await writeDecision(parts, info, info.documentId);
+    if (as === 'keep-old') return { kind: 'settled' };
     // Protection: a redrive finds the dedup record without being told the consumer.
     for (const id of new Set([runs?.recordIds ?? [], recordOf?.(info) ?? []].flat())) {
       const outcome = await writeDecision(parts, info, id);

@@ -373,6 +373,17 @@ describe('the commands', () => {
     expect([await keysOf(ptk), backlog('dead-letters')]).toEqual([[], 0]);
   });
 
+  test('keep-old discards a message that has used up retry.attempts only if it is named', async () => {
+    const { ptk, got, mend } = await afterOutage(['a', 'b']);
+    mend();
+    const keepOld = async (flags: string) =>
+      (await command(`redrive --as keep-old ${flags}`.trim())).last().redrive;
+    expect(await keepOld('')).toEqual({ accepted: 0, kept: 0, left: 2 });
+    expect([await keepOld('--key a'), await keysOf(ptk)]).toMatchObject([{ dropped: 1 }, ['b']]);
+    expect(await keepOld('--reason attempts')).toMatchObject({ dropped: 1, left: 0 });
+    expect([await keysOf(ptk), backlog('dead-letters'), got]).toEqual([[], 0, []]);
+  });
+
   test('redrive on a subscription with a filter leaves the stored letters that the filter excludes', async () => {
     const { ptk } = await afterOutage(['a']);
     await ptk.pubsub.createSubscription('dead-letters', 'of-refunds', {
