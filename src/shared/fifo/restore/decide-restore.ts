@@ -71,7 +71,7 @@ export function relationToRestore(cursor: Cursor, arrival: Stamped): RestoreRela
   if (arrival.sequence <= known.seq) return isNewer ? afterRestore : undefined;
   if (arrival.sequence <= cursor.last || previous === undefined) return undefined;
   if (stamp <= rolledBackStamp || isCut(cursor, stamp)) return 'rolledBack';
-  // Protection: a cursor that an earlier version has moved does not show a restore.
+  // Protection: a cursor that has moved without its source does not show a restore.
   const isNext = hasStamp(known) && known.seq === cursor.last && isHead;
   if (isNext && previous === known.stamp) return undefined;
   const isBeforeRestore = known.restore !== undefined && stamp < known.stamp;

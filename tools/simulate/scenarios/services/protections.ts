@@ -82,7 +82,7 @@ export const servicesProtections: readonly Protection[] = [
   },
   // Cursors whose source is stale or missing
   {
-    name: 'a cursor that an earlier version has moved does not show a restore',
+    name: 'a cursor that has moved without its source does not show a restore',
     bug: rewrite('$hasStamp && $_ === $_ && $isNext', '$hasStamp && $isNext'),
   },
   {
