@@ -63,7 +63,7 @@ const sending = (key: string, messages: readonly object[]) =>
 async function relayed(key: string, count: number) {
   const found = () => received.filter(({ from }) => from === key);
   await expect
-    .poll(async () => post(`${sink.url}/relay`, {}).then(() => found().length), { timeout: 20_000 })
+    .poll(async () => post(`${sink.url}/relay`, {}).then(() => found().length))
     .toBe(count);
   return found()
     .map((attributes) => [attributes['ptk-key'], attributes['ptk-seq']])
