@@ -3,12 +3,12 @@ import type { TransactionHandler } from '../../../src/connect/api.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { fingerprintOf, hash } from '../../../src/shared/core/message.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { collected } from '../../support/data/collected.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const { connectedAnew, emulator } = connections();
 

@@ -2,11 +2,11 @@ import { expect, test } from 'vitest';
 import type { TransactionHandler } from '../../../src/connect/api.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { dataFingerprintOf, hash } from '../../../src/shared/core/message.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
 
 const { connectedAnew, emulator } = connections();
 

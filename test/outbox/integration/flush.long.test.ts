@@ -173,18 +173,18 @@ describe('flush', () => {
     await expect(runtime.flush()).rejects.toThrow('this connection is closed');
   });
 
-  test('tracks writes by topic once the process has written to more than 10,000 streams', () => {
+  test('tracks writes by topic once the process has written to more than 10,000 streams', async () => {
     const own = createOwnWrites();
-    const { streams } = own.recording({ streams: { appendWithin() {} } } as never);
+    const { streams } = own.recording({ streams: { async appendWithin() {} } } as never);
     const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
     const write = (stream: number) =>
       streams.appendWithin(undefined, `s${stream}`, { entries: [entry] } as never);
-    write(0);
+    await write(0);
     expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
       { epoch: 1, seq: 1 },
       false,
     ]);
-    for (let stream = 1; stream <= 10_000; stream++) write(stream);
+    for (let stream = 1; stream <= 10_000; stream++) await write(stream);
     expect([own.entries.lastOf('s0'), own.entries.mayBeForgotten(entry)]).toEqual([
       undefined,
       true,

@@ -13,10 +13,10 @@ import { startEmulator } from '../../../../src/emulator/server.ts';
 import { runQuery } from '../../../../src/shared/backends/firestore/queries.ts';
 import { firestoreSettings } from '../../../../src/shared/backends/firestore/settings.ts';
 import { firestoreStore } from '../../../../src/shared/backends/firestore/store.ts';
-import { system } from '../../../../src/shared/core/time.ts';
 import { writeDocuments } from '../../../support/data/full-console.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { searchSize } from '../../../support/runner/seed.ts';
+import { patientSystem as system } from '../../../support/time/patient-system.ts';
 import { type BreakPoint, breakStreams } from '../support/broken-streams.ts';
 import {
   type Calls,
