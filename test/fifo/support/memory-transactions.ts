@@ -28,6 +28,7 @@ export function memoryTransactions(cursors: RecordStore<Cursor>) {
           },
           mark: async (id: string, record: DedupRecord) => void marked.set(id, record),
           isStale: () => false,
+          discard: async () => {},
           keep: async () =>
             void kept.push(() => {
               effects.push(...written);

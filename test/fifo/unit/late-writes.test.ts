@@ -64,6 +64,7 @@ const noOpStep = {
   mark: async () => {},
   isStale: () => false,
   keep: async () => {},
+  discard: async () => {},
 };
 const anyPut = Array.from({ length: 12 }, (_, index) => index + 1);
 
