@@ -133,8 +133,8 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
   ),
   '`streams blocked`, `status`': commands('streams blocked', 'streams status order-17'),
   '`streams resume`, `skip`, `reset`, `replay`': commands(
-    'streams skip order-17 --number=2',
-    'streams skip order-17 --number=3',
+    'streams skip order-17 --number=2 --force',
+    'streams skip order-17 --number=3 --force',
   ),
   'the console, reading': readConsole,
   'the console, with actions': actInConsole,
@@ -176,7 +176,10 @@ test.each(tested.filter(([who]) => who.startsWith('`fifo')))(
       'operator@shop.iam.gserviceaccount.com',
       roles.map((role) => ({ role })),
     );
-    const [, status] = await runInProcess(['streams', 'status', 'order-17'], { ...variables, ...env });
+    const [, status] = await runInProcess(['streams', 'status', 'order-17'], {
+      ...variables,
+      ...env,
+    });
     expect(status).toMatch(/Not checked: queue .*cloudtasks/);
     await use({ ...variables, ...env }, letter);
     expect(new Set(emulator.permissionsDenied().map(({ permission }) => permission))).toEqual(
