@@ -37,7 +37,6 @@ const searchTests: Readonly<Record<string, RegExp>> = {
   'test/package/fastify.release.test.ts': /^fastify\.mjs$/,
   'test/package/nestjs.release.test.ts': /^nestjs\//,
   'test/package/next.release.test.ts': /^next\//,
-  'test/pipeline/e2e/example.release.test.ts': /^pipeline\/publisher\.mjs$/,
   'test/shop/e2e/example.release.test.ts': /^shop\/\w+\.(mjs|sql)$/,
 };
 
@@ -55,6 +54,7 @@ const notStarted: Readonly<Record<string, RegExp>> = {
   'other examples use it': /^(setting\.ts|orms\/schema\.prisma)$/,
   'it does not load the package': /^(change-over\/|bundle\.sh$|python\/(publish|service|verify))/,
   'it is a script of the repository, which users do not copy': /^(pipeline|shop)\/local\//,
+  'only such a script starts it': /^pipeline\/publisher\.mjs$/,
   'it describes or deploys an example':
     /^(pipeline|shop)\/(terraform\/|README|Dockerfile|\.\w+ignore|\w+\/package\.json)/,
 };

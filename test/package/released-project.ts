@@ -9,7 +9,16 @@ import { installed, root } from './installed.ts';
 import { run } from './toolchain.ts';
 
 /** The release's tests need `src` and `tools` for their helpers, and the manual for its programs. */
-const releasedPaths = ['examples', 'README.md', 'docs', 'test', 'tools', 'src', 'demo'];
+const releasedPaths = [
+  'examples',
+  'README.md',
+  'docs',
+  'test',
+  'tools',
+  'src',
+  'demo',
+  'terraform',
+];
 
 const leftovers = 'test/support/databases/leftovers.ts';
 
@@ -29,6 +38,12 @@ export function releasedProject() {
   redirect('src/connect/connect.ts', 'pubsub-toolkit');
   // This helper reads a `Database` of the current package through interfaces that are not public.
   redirect(leftovers, join(root, leftovers));
+  // The release's own `installed` would link this project's package over the one that it unpacks.
+  write(
+    'test/package/installed.ts',
+    `export { installed } from ${JSON.stringify(join(import.meta.dirname, 'installed.ts'))};
+    export { root } from './archive.ts';`,
+  );
   // The package has the deployables only as archives.
   symlinkSync(join(root, 'dist'), join(folder, 'dist'));
   symlinkSync(join(root, 'node_modules/.bin'), join(folder, 'node_modules/.bin'));
