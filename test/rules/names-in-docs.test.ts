@@ -39,8 +39,10 @@ const inner = new Set(
 const codeOf = (page: string) =>
   [...page.matchAll(/```[\s\S]*?```|`[^`\n]+`/g)].map(([code]) => code);
 const wordsOf = (code: string) => code.match(/(?<![.\w-])[A-Za-z]\w*(?![\w-])/g) ?? [];
+/** A table of what a release has removed must name exports that remain as internal code. */
+const removalTables = /^\| Removed\b.*\n(?:\|.*\n)+/gm;
 const missingIn = (page: string) =>
-  codeOf(page).flatMap((code) =>
+  codeOf(page.replace(removalTables, '')).flatMap((code) =>
     wordsOf(code).filter((word) => inner.has(word) && /[a-z][A-Z]/.test(word)),
   );
 const wrongImports = (page: string) =>
@@ -72,6 +74,9 @@ describe('names in documents', () => {
     expect(inner.has('createRunner')).toBe(true);
     expect(missingIn('Call `createRunner(parts)`, or createJoining.')).toEqual(['createRunner']);
     expect(missingIn('```ts\nconst run = createRunner(parts);\n```')).toEqual(['createRunner']);
+    expect(missingIn('| Removed |\n|---|\n| `dueOf` |\n\n`createRunner`')).toEqual([
+      'createRunner',
+    ]);
     expect(missingIn('`createDedup`, `run.createRunner`')).toEqual([]);
     expect(wrongImports("import { createDedup, type Verdict } from 'pubsub-toolkit';")).toEqual([]);
     expect(wrongImports("import { createDedup, startPull } from 'pubsub-toolkit/pull';")).toEqual([
