@@ -1,5 +1,13 @@
 import { checkParts } from '../shared/core/guards.ts';
-import { createRuntimeOutbox, type Outbox, type OutboxParts } from '../shared/outbox/outbox.ts';
+import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
+import {
+  type Outbox,
+  type OutboxParts,
+  prepareUnsequenced,
+  requireKey,
+  toDraftList,
+  writeWithin,
+} from '../shared/outbox/outbox.ts';
 
 /**
  * Creates a transactional outbox. It uses the same counters and entries as the sequencer, but
@@ -14,5 +22,9 @@ import { createRuntimeOutbox, type Outbox, type OutboxParts } from '../shared/ou
  */
 export function createOutbox<Transaction>(parts: OutboxParts<Transaction>): Outbox<Transaction> {
   checkParts('createOutbox', parts, { streams: 'streams', system: 'system' });
-  return createRuntimeOutbox<Transaction>(parts);
+  const add: Outbox<Transaction>['add'] = async (transaction, drafts) => {
+    const group = toDraftList(drafts).map((draft) => prepareUnsequenced(requireKey(draft), parts));
+    await resolvingRollback<unknown>(writeWithin(transaction, parts, group), () => undefined);
+  };
+  return { add: toleratingRollback(add) };
 }

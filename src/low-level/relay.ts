@@ -1,5 +1,4 @@
 import { checkedParts } from '../shared/core/guards.ts';
-import type { OwnOutbox } from '../shared/outbox/head-start.ts';
 import {
   createRuntimeRelay,
   type RelayPass,
@@ -32,21 +31,13 @@ export function createRelay(
  * the store reports a due entry (`StreamStore.watch`), or for at most `relayPollMs`. Entries for
  * topics that it has no permission to publish to are left to other relays.
  *
- * @param parts `onPass` is called after each pass that did any work. `idlePollMs` is the poll
- * interval while nothing is due (default: `relayPollMs`). `watchesCounters` also wakes the relay
- * for compact streams. `own` describes what this process has written; if set, entries for topics
- * that this process has never used are left to their writer for 2 s
+ * @param parts `onPass` is called after each pass that did any work.
  * @example
  * const relay = startRelay({ streams, leases, publisher: pubsubPublisher(pubsub), system, log });
  * process.once('SIGTERM', () => void relay.stop());
  */
 export function startRelay(
-  parts: RelayParts & {
-    readonly onPass?: (pass: RelayPass) => void;
-    readonly idlePollMs?: number;
-    readonly watchesCounters?: boolean;
-    readonly own?: OwnOutbox;
-  },
+  parts: RelayParts & { readonly onPass?: (pass: RelayPass) => void },
 ): RunningRelay {
   return { stop: startRuntimeRelay(checkedRelayParts(parts)).stop };
 }

@@ -30,7 +30,7 @@ const callers = (pattern: RegExp): string[] =>
 const storeFactory =
   /^((firestore|redis|rest|twoTier|memory)\w*(Store|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
-  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|(Runtime)?(Outbox|Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|transactionalFifoWith)$/;
+  /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Outbox|(Runtime)?(Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|createTransactionalFifo)$/;
 const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {

@@ -1,4 +1,4 @@
-import { UsageError } from '../command-line/failure.ts';
+import { matching, numeric, objectOf, optional } from '../../emulator/core/schema.ts';
 
 const amounts = {
   pubsubPerTib: 40,
@@ -31,37 +31,27 @@ export const listPrices = {
 };
 export type Prices = Readonly<typeof listPrices>;
 
+const text = optional(matching(/^\S(.*\S)?$/, 'a string without white space around it'));
+const amount = optional(
+  numeric('a number from 0, without quotes, such as 0.09', (one) => one >= 0 && one < Infinity),
+);
+const checkPrices = objectOf(
+  Object.fromEntries(
+    Object.keys(listPrices).map((name) => [name, name in amounts ? amount : text]),
+  ),
+);
+
 /**
  * The list prices, overridden by the prices of a file.
- * @throws UsageError that names the invalid entry
+ * @throws Error that names the invalid entry
  */
 export function pricesOf(saved: unknown): Prices {
-  if (typeof saved !== 'object' || saved === null || Array.isArray(saved))
-    throw new UsageError('it must be a JSON object, as --show-prices prints it');
-  for (const [name, value] of Object.entries(saved)) checkEntry(name, value);
-  const prices = { ...listPrices, ...saved };
-  const missing = Object.keys(amounts).filter((name) => !(name in saved));
+  checkPrices(saved, 'prices');
+  const prices: Prices = { ...listPrices, ...Object(saved) };
+  const missing = Object.keys(amounts).filter((name) => !(name in Object(saved)));
   if (prices.currency.toUpperCase() !== listPrices.currency && missing.length > 0)
-    throw new UsageError(
+    throw new Error(
       `currency is "${prices.currency}" and the list is in ${listPrices.currency}, so it needs every price; it lacks ${missing.join(', ')}`,
     );
   return prices;
-}
-
-function checkEntry(name: string, value: unknown): void {
-  if (!Object.hasOwn(listPrices, name))
-    throw new UsageError(
-      `"${name}" is not a known price; the valid names are ${Object.keys(listPrices).join(', ')}`,
-    );
-  const [isValid, wanted] =
-    name in amounts
-      ? [
-          Number.isFinite(value) && Number(value) >= 0,
-          'a number from 0, without quotes, such as 0.09',
-        ]
-      : [
-          typeof value === 'string' && /^\S(.*\S)?$/.test(value),
-          'a string without white space around it',
-        ];
-  if (!isValid) throw new UsageError(`${name} is ${JSON.stringify(value)}; it must be ${wanted}`);
 }

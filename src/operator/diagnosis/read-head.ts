@@ -26,12 +26,6 @@ export type Head = StreamFacts & {
   readonly waiting: readonly ParkedRow[];
 };
 
-/** @throws RECORD_UNREADABLE if a later version wrote the cursor, or it is corrupt */
-export const checkedCursor = (
-  row: CursorRow | undefined,
-  { consumer, stream }: ConsumerStream,
-): Stored<Cursor> | undefined => row && decodeCursor(row, cursorKeyOf(consumer, stream));
-
 /** A cursor that this version cannot read must not hide the others. */
 export function unlessUnreadable(error: unknown): undefined {
   rethrowUnless(error, 'RECORD_UNREADABLE');
@@ -39,10 +33,10 @@ export function unlessUnreadable(error: unknown): undefined {
 
 export function readableCursor(
   row: CursorRow | undefined,
-  owner: ConsumerStream,
+  { consumer, stream }: ConsumerStream,
 ): Stored<Cursor> | undefined {
   try {
-    return checkedCursor(row, owner);
+    return row && decodeCursor(row, cursorKeyOf(consumer, stream));
   } catch (error) {
     return unlessUnreadable(error);
   }
@@ -80,7 +74,7 @@ async function readRecords(
 ): Promise<Head> {
   const { queries, sources } = reading;
   const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
-  const cursor = checkedCursor(stored.cursor, { consumer, stream });
+  const cursor = stored.cursor && decodeCursor(stored.cursor, cursorKeyOf(consumer, stream));
   const ahead = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
   const limits = limitsOf(sources, consumer);
   const [lowest] = ahead.waiting;

@@ -93,7 +93,7 @@ export async function runBulk(
     const obstacle = obstacleOf({ verb, force }, listed, cursor, streamLeaseRemainingMs(current));
     if (obstacle) return { kind: obstacle };
     if (dryRun) return { kind: 'changed' };
-    const refusal = await changes.apply(verb, stream, { ...current, record: cursor });
+    const refusal = await changes.apply(verb, stream, current);
     // Another process has written the cursor, so the next round checks it again.
     if (refusal) return { kind: 'held' };
     return { kind: 'changed', ...(verb === 'resume' && { inLane: divertedOf(cursor) }) };

@@ -122,14 +122,9 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
   const unparkedNext = async (stream: string): Promise<Stored<Cursor> | undefined> => {
     const current = await readCursor(context, stream);
     if (!current) return undefined;
-    const record = current.record;
-    const { parked } = await readParked(context, {
-      consumer,
-      stream,
-      epoch: record.epoch,
-      seq: record.last + 1,
-    });
-    return parked ? undefined : { ...current, record };
+    const { epoch, last } = current.record;
+    const { parked } = await readParked(context, { consumer, stream, epoch, seq: last + 1 });
+    return parked ? undefined : current;
   };
 
   const change = async (

@@ -44,14 +44,12 @@ export async function executorOf<Transaction>(
   const { config, system, log, userMeter: meter } = context;
   const store = mode === 'inbox' ? await context.store() : undefined;
   const sentMessage = createSentMessages(context);
-  const senderOf =
-    (transaction: Transaction): Sender =>
-    (draft: SentMessage, source) =>
-      write(transaction, consumer, () => sentMessage(draft, consumer, source));
+  const send: Sender<Transaction> = (transaction, draft: SentMessage, source) =>
+    write(transaction, consumer, () => sentMessage(draft, consumer, source));
   const all: ExecutorOptions = {
     limit: runLimitOf({ consumer }, dedup),
     pool: store?.handlerSlots,
-    senderOf: store && senderOf,
+    send: store && send,
     trustsErrorCodes: config.preset.trustsErrorCodes,
     errorDetails: errorDetails ?? config.errorDetails,
     ...options,

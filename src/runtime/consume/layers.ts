@@ -22,7 +22,7 @@ import type { BatchLimits } from '../../shared/fifo/batch/options.ts';
 import { createFifoHandler, type FifoHandler } from '../../shared/fifo/fifo.ts';
 import { fifoOptions, type Gaps, type RuntimeFifoParts } from '../../shared/fifo/options.ts';
 import { runWithoutTransaction } from '../../shared/fifo/run/run.ts';
-import { transactionalFifoWith } from '../../shared/fifo/run/transactional.ts';
+import { createTransactionalFifo } from '../../shared/fifo/run/transactional.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterRoute, loggingDeadLetters } from '../context/dead-letters.ts';
 import { gapsOf } from './gaps.ts';
@@ -179,11 +179,6 @@ export async function createConsumer(
       keys,
       plan,
     );
-  return transactionalFifoWith({
-    ...fifoParts,
-    shadow: lease?.shadow,
-    dedup: parts.options,
-    records,
-    ...inStream,
-  })(keys, plan);
+  const keyRules = { shadow: lease?.shadow, dedup: parts.options, records };
+  return createTransactionalFifo({ ...fifoParts, ...keyRules, ...inStream }, keys, plan);
 }

@@ -117,7 +117,7 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
   // A reopened key belongs to the message that had finished it.
   if (reopeningOf(record)?.wasDone && !record.givenUp && !isSameContent(record, claim))
     return { kind: 'conflict', record };
-  if (record.state === 'running') return decideTakeover(current, claim, Boolean(isGivenUp));
+  if (record.state === 'running') return decideTakeover(current, claim);
   // Protection: a finished key does not run again.
   if (record.state === 'done')
     return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
@@ -135,7 +135,6 @@ const wasReplacedEarlier = (record: DedupRecord, claim: Claim): boolean =>
 function decideTakeover(
   { record, version, writtenAtMs, nowMs }: Stored<DedupRecord>,
   claim: Claim,
-  isGivenUp: boolean,
 ): ClaimDecision {
   if (record.runId === claim.forsaken)
     return { kind: 'run', write: running(claim, record, record.attempts) };
@@ -145,7 +144,7 @@ function decideTakeover(
     const phase = phaseOfRun(record);
     if (claim.effects === 'external' && mayHaveStarted(phase)) return { kind: 'abandoned', record };
     const counts =
-      !claim.execution || isGivenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
+      !claim.execution || record.givenUp || crashCounts(phase, record.attempts, claim.maxAttempts);
     const attempts = counts ? record.attempts : Math.max(record.attempts - 1, 0);
     // Enforce the limit here, because a crashed process cannot record its own failure.
     // Protection: a crash counts as an attempt.
@@ -251,11 +250,10 @@ export function decideSender(
 /** The write that restarts the TTL of a finished record, once half of that TTL has passed. */
 export function decideExtension(stored: Stored<DedupRecord>): DedupRecord | undefined {
   const current = decodeRecord(stored);
-  if ('found' in current) return undefined;
+  if ('found' in current || current.record.state !== 'done') return undefined;
   const { record, writtenAtMs, nowMs } = current;
   const age = (nowMs - writtenAtMs) / record.ttlMs;
-  const isDone = record.state === 'done';
-  return isDone && age >= 0.5 && age < 1 ? { ...record, rev: record.rev + 1 } : undefined;
+  return age >= 0.5 && age < 1 ? { ...record, rev: record.rev + 1 } : undefined;
 }
 
 /** What carries over from an expired record: the revision, and the markers that must be cleared. */

@@ -71,7 +71,7 @@ export type ExecutorOptions = Partial<ResultRules> & {
   /** Lets the publisher recognise messages that the handler forwards. */
   readonly track?: (jobs: Jobs, call: () => unknown) => unknown;
   /** Set if the handler runs in transactions. */
-  readonly senderOf?: ((transaction: never) => Sender) | undefined;
+  readonly send?: Sender | undefined;
   readonly subscription?: string;
   readonly middleware?: readonly Middleware[];
   /** Called once for each message whose attempt has ended. */
@@ -170,7 +170,7 @@ export function createExecutor(
     pool,
     isBatched = false,
     limit,
-    senderOf,
+    send,
     subscription = '',
     middleware = [],
   } = options;
@@ -185,7 +185,7 @@ export function createExecutor(
   const fences = createFenceWatch(pool !== undefined);
 
   const acquire = (holds: readonly Hold[], isSingle = true) =>
-    admission.acquire(holds, isSingle, pool, senderOf !== undefined);
+    admission.acquire(holds, isSingle, pool, send !== undefined);
 
   function run(jobs: Jobs, permit: Permit, transaction?: unknown): Promise<Outcome[]> {
     warnOfSuspect(jobs[0]);
@@ -249,8 +249,7 @@ export function createExecutor(
     const [first] = jobs;
     const messages = jobs.map(({ input }) => input) as [Message, ...Message[]];
     const jobOf = isBatched ? finderIn(jobs) : () => first;
-    const sends =
-      senderOf && createSends(senderOf(transaction as never), (source) => jobOf(source, sendUsage));
+    const sends = send && createSends(send, transaction as never, (to) => jobOf(to, sendUsage));
     const attempt = first.context.attempt ?? 1;
     /** The handler of a batch may sort or empty its array. */
     const passed = [...messages];

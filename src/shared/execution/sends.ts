@@ -13,10 +13,10 @@ export type SendSource = {
 };
 
 /** Writes a handler's message into its transaction. */
-export type Sender = (draft: never, source: SendSource) => Promise<unknown>;
+export type Sender<T = never> = (transaction: T, draft: never, by: SendSource) => Promise<unknown>;
 
 /** The `send` of one handler call. @param jobOf finds the job that a sent message answers */
-export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
+export function createSends(send: Sender, transaction: never, jobOf: (source?: Message) => Job) {
   const results: SendResult[] = [];
   const counts = new Map<Job, number>();
   const write = async (draft: never, source: Message | undefined, more: readonly unknown[]) => {
@@ -29,7 +29,7 @@ export function createSends(sender: Sender, jobOf: (source?: Message) => Job) {
     const job = jobOf(source);
     const sentBefore = counts.get(job) ?? 0;
     counts.set(job, sentBefore + 1);
-    return sender(draft, {
+    return send(transaction, draft, {
       message: job.message,
       idempotencyKey: job.context.idempotencyKey ?? '',
       sentBefore,

@@ -316,20 +316,23 @@ describe('a file of prices', () => {
   });
 
   test.each([
-    ['[]', 'a JSON object'],
+    ['[]', 'prices is an array; it must be an object'],
     ['writes;0.18', 'prices.json'],
-    ['{"writes":1}', '"writes" is not a known price'],
-    ['{"Writes_per_100k":1}', 'the valid names are date, region, currency, pubsubPerTib'],
+    ['{"writes":1}', 'has the unknown field "writes"'],
+    ['{"Writes_per_100k":1}', 'expected one of date, region, currency, pubsubPerTib'],
     [
       '{"writesPer100k":"$0,09"}',
-      'is "$0,09"; it must be a number from 0, without quotes, such as 0.09',
+      'is the string "$0,09"; it must be a number from 0, without quotes, such as 0.09',
     ],
     ['{"writesPer100k":0,09}', 'prices.json cannot be read as JSON'],
     ['{"writesPer100k":null}', 'writesPer100k is null'],
-    ['{"currency":" USD"}', 'currency is " USD"; it must be a string without white space'],
+    [
+      '{"currency":" USD"}',
+      'currency is the string " USD"; it must be a string without white space',
+    ],
     ['{"writesPer100k":-1}', 'writesPer100k is -1'],
-    ['{"writesPer100k":""}', 'writesPer100k is ""'],
-    ['{"pubsubPerTib":"6,000"}', 'pubsubPerTib is "6,000"'],
+    ['{"writesPer100k":""}', 'writesPer100k is the string ""'],
+    ['{"pubsubPerTib":"6,000"}', 'pubsubPerTib is the string "6,000"'],
     ['{"currency":"EUR","pubsubPerTib":37}', 'it lacks readsPer100k'],
   ])('%s is refused', async (saved, why) => {
     await expect(withPrices(saved)).rejects.toThrow(why);

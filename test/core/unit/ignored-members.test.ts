@@ -9,6 +9,7 @@ import {
   createPublisher,
   createRepair,
   createSequencer,
+  startRelay,
   system,
 } from '../../../src/entry/index.ts';
 import { type PullParts, startPull } from '../../../src/entry/pull.ts';
@@ -63,6 +64,9 @@ test.each([
   ['createFifo', 'receives'],
   ['startPull', 'extraStream'],
   ['startPull', 'sweepsAtStart'],
+  ['a relay', 'own'],
+  ['a relay', 'idlePollMs'],
+  ['a relay', 'watchesCounters'],
 ] as const)('%s refuses %s', (taker, name) => {
   const parts = {
     system,
@@ -71,9 +75,9 @@ test.each([
     deadLetters: keptDeadLetters(),
     [name]: true,
   };
-  expect(() => ({ createDedup, createFifo, startPull })[taker](parts as never)).toThrow(
-    `${taker} does not take ${name}; remove it`,
-  );
+  expect(() =>
+    ({ createDedup, createFifo, startPull, 'a relay': startRelay })[taker](parts as never),
+  ).toThrow(`${taker} does not take ${name}; remove it`);
 });
 
 test('shared dependencies and undefined members cause no warning', () => {

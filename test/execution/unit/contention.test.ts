@@ -15,7 +15,7 @@ function consumer() {
   const admission = createAdmission(system.clock);
   const warn = vi.fn();
   const parts = { consumer: 'c', system, log: { ...silentLog, warn } };
-  const executor = createExecutor(parts, () => {}, { admission, senderOf: () => ({}) as never });
+  const executor = createExecutor(parts, () => {}, { admission, send: async () => {} });
   const versions = new Map<unknown, number>();
   const seen = { runs: 0, commits: 0, nacks: 0, open: 0, mostOpen: 0 };
   const handle = async (document: unknown, takesMs = 50) => {

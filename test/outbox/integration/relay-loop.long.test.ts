@@ -3,7 +3,7 @@ import { startRelay } from '../../../src/low-level/relay.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { headStartMs } from '../../../src/shared/outbox/decide.ts';
 import { slowMs } from '../../../src/shared/outbox/publishing.ts';
-import type { RelayPass } from '../../../src/shared/outbox/relay.ts';
+import { type RelayPass, startRuntimeRelay } from '../../../src/shared/outbox/relay.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
@@ -21,7 +21,7 @@ function setUp(time: 'real time' | 'manual time') {
   const system = time === 'real time' ? patientSystem : manual;
   const parts = sequencing(time === 'real time' ? databases : timed, system);
   const passes: RelayPass[] = [];
-  const running = (more: Partial<Parameters<typeof startRelay>[0]> = {}) => {
+  const running = (more: Partial<Parameters<typeof startRuntimeRelay>[0]> = {}) => {
     const { streams, publisher, leases } = parts;
     const relayed = {
       streams: streams(),
@@ -32,7 +32,9 @@ function setUp(time: 'real time' | 'manual time') {
       options: { relayPollMs: 600_000 },
       ...more,
     };
-    const relay = startRelay({ ...relayed, onPass: (pass) => passes.push(pass) });
+    // Only the runtime can pass `own`.
+    const start = more.own ? startRuntimeRelay : startRelay;
+    const relay = start({ ...relayed, onPass: (pass) => passes.push(pass) });
     onTestFinished(() => relay.stop());
     return relay;
   };

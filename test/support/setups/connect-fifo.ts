@@ -18,7 +18,7 @@ import { createExecutor } from '../../../src/shared/execution/executor.ts';
 import { createFifoHandler } from '../../../src/shared/fifo/fifo.ts';
 import type { FifoParts, RuntimeFifoParts } from '../../../src/shared/fifo/options.ts';
 import { runWithoutTransaction } from '../../../src/shared/fifo/run/run.ts';
-import { transactionalFifoWith } from '../../../src/shared/fifo/run/transactional.ts';
+import { createTransactionalFifo } from '../../../src/shared/fifo/run/transactional.ts';
 import type { FifoTransactions } from '../../../src/shared/fifo/store.ts';
 import {
   type TransactionalHandler,
@@ -72,9 +72,10 @@ export type TransactionalFifoParts<Transaction> = ConnectFifoParts &
 
 /** The layers of `subscribe` with `transaction: true`, for messages with and without a stream. */
 export function transactionalFifo<Transaction>(parts: TransactionalFifoParts<Transaction>) {
-  const withKeys = transactionalFifoWith({ ...parts, dedup: parts.dedup ?? {} });
   return (handle: TransactionalHandler<Transaction>) => {
     const keys = transactionalKeys({ ...parts, options: parts.dedup ?? {} }, handle);
-    return asPublicLayer(withKeys(keys, planOf(parts, keys)));
+    return asPublicLayer(
+      createTransactionalFifo({ ...parts, dedup: parts.dedup ?? {} }, keys, planOf(parts, keys)),
+    );
   };
 }

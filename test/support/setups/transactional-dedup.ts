@@ -30,22 +30,22 @@ export type KeyStores<Transaction> = {
 
 export type TransactionalParts<Transaction> = Omit<DedupParts, 'store'> &
   KeyStores<Transaction> &
-  Pick<ExecutorOptions, 'senderOf'>;
+  Pick<ExecutorOptions, 'send'>;
 
 export const firestoreKeyStores = (db: Firestore, clock: Clock) => ({
   records: firestoreRecordStore<DedupRecord>(db, clock, 'ptk-dedup'),
   batchTransactions: firestoreBatchTransactions(db, clock),
 });
 
-const withoutSend = () => () => Promise.reject(new Error('this test has no outbox'));
+const withoutSend = () => Promise.reject(new Error('this test has no outbox'));
 
 export function transactionalKeys<Transaction>(
   parts: TransactionalParts<Transaction>,
   handle: TransactionalHandler<Transaction>,
 ) {
-  const { senderOf = withoutSend } = parts;
+  const { send = withoutSend } = parts;
   const limit = runLimitOf(parts, parts.options);
-  const executor = createExecutor(parts, handle, { limit, senderOf });
+  const executor = createExecutor(parts, handle, { limit, send });
   return createKeyLayer({ ...parts, store: parts.records }, executor, {
     strategy: strategyOf(createTransactionalRun(parts, executor, parts.batchTransactions)),
     plan: keyPlanOf(parts),

@@ -68,8 +68,8 @@ export function createMisplaced(layer: FifoLayer, redeliver: Redeliver) {
   /** A stored cursor may be blocked for the epoch of another origin. */
   const unblock = async ({ stream, epoch }: StreamPosition) => {
     const current = await readCursor(layer, stream);
-    const cursor = current?.record;
-    if (!current || cursor?.blocked?.epoch !== epoch || streamLeaseRemainingMs(current) > 0) return;
+    if (current?.record.blocked?.epoch !== epoch || streamLeaseRemainingMs(current) > 0) return;
+    const cursor = current.record;
     const write = { ...cursor, rev: cursor.rev + 1, opId: layer.peers.newId(), blocked: null };
     await writeCursor(layer, stream, write, current);
   };

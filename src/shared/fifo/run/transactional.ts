@@ -76,11 +76,13 @@ type StepRun = {
  * Commits each group in one transaction: the handlers' writes, their dedup records and the cursor.
  * The stream's lease is the only claim. A transaction commits only successes; any other outcome is
  * recorded afterwards, as it is without a transaction.
- * @returns a function that takes the layer for messages without a stream, and the retry plan
+ * @param keys the layer for messages without a stream
  */
-export function transactionalFifoWith<Transaction>(
+export function createTransactionalFifo<Transaction>(
   parts: TransactionalFifoParts<Transaction>,
-): (keys: KeyLayer, plan: RetryPlan) => FifoHandler {
+  keys: KeyLayer,
+  plan: RetryPlan,
+): FifoHandler {
   const { consumer, system, log, transactions } = parts;
   const { maxResultBytes, storeTimeoutMs, ...options } = readOptions(dedupOptions, parts.dedup);
   const claimOf = createClaimRequests(parts, options);
@@ -309,22 +311,20 @@ export function transactionalFifoWith<Transaction>(
     return end ?? (head?.unsuccessful && withoutTransaction(head.unsuccessful));
   };
 
-  return (keys, plan) => {
-    const fifo = withRun(
-      (layer, turn, guard) => runStream(layer, turn, guard, (group) => commit(layer, group)),
-      keys,
-      plan,
-    );
-    // The owner of a derived key must be stored even if the stream's transaction rolls back.
-    const deliverSent = neverThrowing(log, async (message, context) => {
-      const work = validWorkOf(message, parts);
-      if (work) await senders.resolve(message, work);
-      return fifo(message, context);
-    });
-    const deliver: VerdictHandler = (message, context) =>
-      (isSent(message) ? deliverSent : fifo)(message, context);
-    return Object.assign(deliver, { sweep: fifo.sweep });
-  };
+  const fifo = withRun(
+    (layer, turn, guard) => runStream(layer, turn, guard, (group) => commit(layer, group)),
+    keys,
+    plan,
+  );
+  // The owner of a derived key must be stored even if the stream's transaction rolls back.
+  const deliverSent = neverThrowing(log, async (message, context) => {
+    const work = validWorkOf(message, parts);
+    if (work) await senders.resolve(message, work);
+    return fifo(message, context);
+  });
+  const deliver: VerdictHandler = (message, context) =>
+    (isSent(message) ? deliverSent : fifo)(message, context);
+  return Object.assign(deliver, { sweep: fifo.sweep });
 }
 
 const isSent = ({ attributes }: Message): boolean =>
