@@ -9,9 +9,14 @@ export function failureCodeOf(error: unknown): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** With several addresses, only the error of each address has a message. */
+/**
+ * With several addresses, only the error of each address has a message. undici's `bad response` is
+ * its refusal of an interim response that it has not asked for.
+ */
 export const failureTextOf = (error: unknown): string =>
-  (error instanceof AggregateError ? error.errors : [error]).map(textOf).join(', ').trim();
+  Object(error).message === 'bad response'
+    ? 'turn off its unrequested 100 Continue'
+    : (error instanceof AggregateError ? error.errors : [error]).map(textOf).join(', ').trim();
 
 /** The headers of Node's `fetch`. A firewall may refuse a request without them. */
 export const standardHeadersOf = ({ protocol }: URL): Readonly<Record<string, string>> => ({

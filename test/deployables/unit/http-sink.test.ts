@@ -85,6 +85,14 @@ async function sinkOver(protocol: string, listener: RequestListener) {
 }
 
 describe('an HTTP sink', () => {
+  test('that sends 100 Continue without being asked gets an error that names the fix', async () => {
+    const send = await sinkOver('http', (_, response) => {
+      response.writeContinue();
+      response.end();
+    });
+    await expect(send(1)).rejects.toThrow('turn off its unrequested 100 Continue');
+  });
+
   test('receives the push envelope, with the dedup key as Idempotency-Key', async () => {
     await post(200);
     expect(seen).toMatchObject([
