@@ -1,9 +1,9 @@
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { type DeadLetterContext, letterStorePartsOf } from '../../runtime/context/dead-letters.ts';
+import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { isReadable } from '../../shared/core/records.ts';
 import { hasHandledMessage } from '../../shared/failures/dead-letters/handled.ts';
 import { runsDuplicates } from '../names/decide-consumers.ts';
-import { unlessUnreadable } from './read-head.ts';
 
 export type HandledContext = DeadLetterContext & Pick<RuntimeContext, 'redis' | 'registry'>;
 

@@ -4,7 +4,7 @@ import type {
   CursorRow,
   ParkedRow,
 } from '../../shared/backends/store/inspection.ts';
-import { rethrowUnless } from '../../shared/core/errors.ts';
+import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
@@ -25,11 +25,6 @@ export type Head = StreamFacts & {
   /** The first parked messages from the next sequence number on. */
   readonly waiting: readonly ParkedRow[];
 };
-
-/** A cursor that this version cannot read must not hide the others. */
-export function unlessUnreadable(error: unknown): undefined {
-  rethrowUnless(error, 'RECORD_UNREADABLE');
-}
 
 export function readableCursor(
   row: CursorRow | undefined,

@@ -1,5 +1,6 @@
 import type { DelayRow, EntryRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { unlessUnreadable } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { isGivenUp } from '../../shared/dedup/record.ts';
 import { isActive } from '../../shared/delay/decide.ts';
@@ -8,7 +9,7 @@ import { type ReplayOfMessage, replayOfMessage, subscriptionOf } from './decide-
 import type { DelayFacts, LetterFacts } from './facts.ts';
 import { type HistoryEvent, historyEventsOf } from './history.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
-import { readHead, unlessUnreadable } from './read-head.ts';
+import { readHead } from './read-head.ts';
 import {
   affordable,
   type ConsumerRows,

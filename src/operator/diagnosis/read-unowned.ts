@@ -1,5 +1,5 @@
 import type { ConsumerStream, StoredRetryRow } from '../../shared/backends/store/inspection.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { textOf, unlessUnreadable } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
@@ -14,7 +14,6 @@ import {
   type UnownedWork,
   type WorkKind,
 } from './decide-unowned.ts';
-import { unlessUnreadable } from './read-head.ts';
 import { beginReading } from './reading.ts';
 import type { ReadResult, Sources } from './sources.ts';
 

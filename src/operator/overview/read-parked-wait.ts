@@ -1,5 +1,6 @@
+import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { diagnose } from '../diagnosis/decide.ts';
-import { readHead, unlessUnreadable } from '../diagnosis/read-head.ts';
+import { readHead } from '../diagnosis/read-head.ts';
 import { lowestParked } from '../diagnosis/read-parked.ts';
 import { beginReading } from '../diagnosis/reading.ts';
 import type { Sources } from '../diagnosis/sources.ts';

@@ -7,6 +7,7 @@ import type {
 } from '../../shared/backends/store/inspection.ts';
 import { continueScan } from '../../shared/core/continued-scan.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
+import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { diagnose } from '../diagnosis/decide.ts';
 import {
   type BlockedGroup,
@@ -14,7 +15,7 @@ import {
   groupBlocked,
 } from '../diagnosis/decide-blocked.ts';
 import { blockedStreamsIn } from '../diagnosis/read-blocked.ts';
-import { readHead, unlessUnreadable } from '../diagnosis/read-head.ts';
+import { readHead } from '../diagnosis/read-head.ts';
 import { lowestParked } from '../diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../diagnosis/reading.ts';
 import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';

@@ -2,8 +2,8 @@ import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { isReadable } from '../../shared/core/records.ts';
-import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
-import { decodingCursors } from '../../shared/fifo/decode.ts';
+import { forEachConcurrently } from '../../shared/core/time.ts';
+import { timedCursors } from '../../shared/fifo/decode.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { confirmNewEpoch } from '../../shared/fifo/restore/epochs.ts';
 import type { StreamCommands } from '../streams/runtime-commands.ts';
@@ -36,7 +36,7 @@ export async function resumeAfterRestore(
 
   const continueIn = async (epoch: number, name: ConsumerStream): Promise<void> => {
     const { system, log } = parts;
-    const cursors = decodingCursors(withStoreTimeouts(store.cursors, system.clock, storeTimeoutMs));
+    const cursors = timedCursors(store.cursors, system.clock, storeTimeoutMs);
     const first = await confirmNewEpoch({ store: cursors, system, storeTimeoutMs }, name, epoch);
     if (first === 'later')
       refused.push({

@@ -2,8 +2,7 @@ import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { Message } from '../../shared/core/message.ts';
 import { type Options, readOptions } from '../../shared/core/options.ts';
 import type { DeadLetters, Log, System } from '../../shared/core/ports.ts';
-import { withStoreTimeouts } from '../../shared/core/time.ts';
-import { decodingCursors } from '../../shared/fifo/decode.ts';
+import { timedCursors } from '../../shared/fifo/decode.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
@@ -39,9 +38,7 @@ export type CommandContext = ReturnType<typeof commandContextOf>;
 export function commandContextOf(parts: FifoCommandParts) {
   const { consumer, system, log, deadLetters } = parts;
   const options = readOptions(fifoOptions, parts.options);
-  const store = decodingCursors(
-    withStoreTimeouts(parts.store, system.clock, options.storeTimeoutMs),
-  );
+  const store = timedCursors(parts.store, system.clock, options.storeTimeoutMs);
   // The parts may be an instance of a class, so their functions are called through `parts`.
   return { ...options, consumer, system, log, deadLetters, store, parts };
 }

@@ -5,7 +5,6 @@ import { forEachConcurrently } from '../../shared/core/time.ts';
 import {
   type Blocked,
   type Cursor,
-  cursorKeyOf,
   failedPublishOf,
   freshCursor,
 } from '../../shared/fifo/cursor.ts';
@@ -162,7 +161,7 @@ export function createStatusReader(context: CommandContext) {
       for (let from = 0; from < found.length; from += streamsAtOnce) {
         const some = found.slice(from, from + streamsAtOnce);
         const statuses = some.map(({ stream, cursor }) =>
-          statusOf(stream, decodeCursor(cursor, cursorKeyOf(consumer, stream))).then(diagnosed),
+          statusOf(stream, decodeCursor(cursor, `of stream ${stream}`)).then(diagnosed),
         );
         streams.push(...(await Promise.all(statuses)));
       }

@@ -33,6 +33,7 @@ import type {
 } from '../../shared/failures/dead-letters/parts.ts';
 import { policyAttributesOf } from '../../shared/failures/dead-letters/policy-attributes.ts';
 import { recordDeadLetter } from '../../shared/failures/dead-letters/record.ts';
+import { decodingCursors } from '../../shared/fifo/decode.ts';
 import { cursorOfMessage } from '../../shared/fifo/restore/origins.ts';
 import type { RuntimeContext } from './context.ts';
 import { defaultDeadLetterTopic } from './resources.ts';
@@ -305,7 +306,7 @@ export async function letterStorePartsOf({
   return {
     store: withStoreTimeouts(deadLetters, system.clock, storeTimeoutMs),
     payloads: timedPayloads(payloads, system, storeTimeoutMs),
-    cursors,
+    cursors: decodingCursors(cursors),
     system,
     storeTimeoutMs,
     log,

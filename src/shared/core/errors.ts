@@ -453,6 +453,11 @@ export function rethrowUnless(error: unknown, code: ErrorCode): void {
   if (errorCodeOf(error) !== code) throw error;
 }
 
+/** Catches the error of a record that this version cannot read, which must not hide the others. */
+export function unlessUnreadable(error: unknown): undefined {
+  rethrowUnless(error, 'RECORD_UNREADABLE');
+}
+
 /** `withoutDetails` for a record that may hold a failure. */
 export function withoutFailureDetails<Holder extends { readonly failure?: Failure }>(
   holder: Holder,

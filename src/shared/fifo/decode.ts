@@ -1,6 +1,7 @@
 import { ToolkitError } from '../core/errors.ts';
-import type { RecordStore, Stored } from '../core/ports.ts';
+import type { Clock, RecordStore, Stored } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
+import { withStoreTimeouts } from '../core/time.ts';
 import { decodedPhase } from '../execution/decide.ts';
 import { type Cursor, freshCursor } from './cursor.ts';
 import type { FifoStore } from './store.ts';
@@ -67,3 +68,7 @@ export function decodingCursors(store: FifoStore): FifoStore {
   // The store may be a proxy, whose members a spread omits.
   return Object.assign(Object.create(store), reads);
 }
+
+/** `decodingCursors`, with a timeout on every store call. */
+export const timedCursors = (store: FifoStore, clock: Clock, timeoutMs: number): FifoStore =>
+  decodingCursors(withStoreTimeouts(store, clock, timeoutMs));

@@ -58,6 +58,8 @@ test.each([
 
 test.each([
   ['createDedup', 'retryFacts'],
+  ['createFifo', 'inbox'],
+  ['createFifo', 'transactions'],
   ['createFifo', 'wake'],
   ['createFifo', 'onHolds'],
   ['createFifo', 'owns'],

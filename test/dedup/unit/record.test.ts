@@ -3,7 +3,9 @@ import { decideClaim } from '../../../src/shared/dedup/decide.ts';
 import { type DedupRecord, decodeRecord } from '../../../src/shared/dedup/record.ts';
 import { claim, storedRecord as stored } from '../../support/data/dedup-records.ts';
 
-const failureOf = (code: string) => ({ failure: { name: 'Error', code, place: '', failedAtMs: 5 } });
+const failureOf = (code: string) => ({
+  failure: { name: 'Error', code, place: '', failedAtMs: 5 },
+});
 const refused = { state: 'failed', ...failureOf('REFUSED') } as const;
 
 test.each<[string, Partial<DedupRecord>, Partial<DedupRecord>]>([

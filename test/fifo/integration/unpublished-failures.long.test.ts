@@ -49,7 +49,7 @@ test('a missing diversion topic is reported at startup, and its stream is listed
   const { ptk, publish, logged } = await startShop('divert');
   expect(logged('the diversion topic')).toHaveLength(1);
   await publish('fails', 'next');
-  await expect.poll(ptk.streams.blocked).toHaveLength(1);
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
   const [listed] = await ptk.streams.blocked();
   expect(listed?.diagnosis).toMatchObject({
     cause: 'publish-failed',
@@ -81,7 +81,7 @@ test.each(['fails', 'declined'])(
     const { ptk, publish, ran } = await startShop('deadLetter');
     await ptk.pubsub.topic('letters').delete();
     await publish(key, 'next');
-    await expect.poll(ptk.streams.blocked).toHaveLength(1);
+    await expect.poll(() => ptk.streams.blocked()).toHaveLength(1);
     const [listed] = await ptk.streams.blocked();
     expect(listed?.diagnosis).toMatchObject({ cause: 'publish-failed', sequence: 1 });
     expect(listed?.diagnosis?.summary).toContain('as a dead letter');

@@ -1,5 +1,5 @@
 import { type DeadLetter, failureOfVerdict } from '../../core/delivery.ts';
-import type { Failure } from '../../core/errors.ts';
+import { type Failure, unlessUnreadable } from '../../core/errors.ts';
 import { keyOrIdOf, type Message, validSequenceRefOf } from '../../core/message.ts';
 import { refuseUnreadable, settledGet, settledPut, versionOrAbsent } from '../../core/records.ts';
 import { lastFailureOf } from '../../dedup/record.ts';
@@ -88,7 +88,7 @@ async function historyOf(
   verdict: DeadLetter,
 ): Promise<History> {
   if (identity.consumer === '') return { round: 0, attempts: verdict.attempts ?? 1, failure: null };
-  const cursor = await cursorOf(parts, identity, message);
+  const cursor = await cursorOf(parts, identity, message).catch(unlessUnreadable);
   const round = cursor?.round ?? 0;
   const inStream =
     cursor?.epoch === identity.epoch && cursor.last + 1 === identity.seq ? cursor.attempts : 0;

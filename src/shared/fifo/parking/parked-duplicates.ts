@@ -1,5 +1,5 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
-import { rethrowUnless, textOf } from '../../core/errors.ts';
+import { textOf, unlessUnreadable } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import { settledGet, settledPut } from '../../core/records.ts';
 import { decideExtension } from '../../dedup/decide.ts';
@@ -53,8 +53,9 @@ export function createDuplicateCheck(layer: FifoLayer) {
     try {
       while (next && mayContinue()) {
         const page = await readPage(layer, next, pageSize);
+        // An unreadable record is reported when its message has its turn.
         await Promise.all(
-          page.map((message) => extend(message, cursor?.record.round).catch(skipUnreadable)),
+          page.map((message) => extend(message, cursor?.record.round).catch(unlessUnreadable)),
         );
         const end: StreamPosition = { ...next, seq: next.seq + Math.max(page.length, 1) };
         next = page.length === pageSize ? end : await store.lowestFrom(end);
@@ -92,9 +93,4 @@ export function createDuplicateCheck(layer: FifoLayer) {
         checks.get(stream)?.next ? sweepAfterMs : periodStartMs() + everyMs - clock.nowMs(),
     };
   };
-}
-
-/** Such a record is reported when its message has its turn. */
-function skipUnreadable(error: unknown): void {
-  rethrowUnless(error, 'RECORD_UNREADABLE');
 }
