@@ -203,7 +203,7 @@ describe('a receiver rejects', () => {
 
   test.each([
     [{ token: { audience: 'a' } }, 'token.account is undefined'],
-    [{ token: true }, 'token is true; it must be platform, or { audience, account }'],
+    [{ token: true }, 'token is invalid; it must be platform, or { audience, account }'],
     [{ token: { ...token, email: 'x' } }, 'no option token.email'],
     [{ pull: {} }, 'It is an option of subscribe'],
     [{ endpoint: 'shop.example.com' }, 'a URL such as'],

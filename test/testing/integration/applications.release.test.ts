@@ -268,11 +268,10 @@ describe('settled, with a handler that fails in manual time,', () => {
     return runs;
   }
 
-  test.each<Case>([
-    {},
-    { options: { transaction: true, batch: { waitMs: 1 } } },
-    { options: { fifo: { maxAttempts: 0 } }, stream: 's' },
-  ])('rejects with the handler’s error: %j', (given) => expect(run(given)).rejects.toBe(bug));
+  test.each<Case>([{}, { options: { transaction: true, batch: { waitMs: 1 } } }])(
+    'rejects with the handler’s error: %j',
+    (given) => expect(run(given)).rejects.toBe(bug),
+  );
 
   test('rejects with the handler’s error while the test fakes the timers', async () => {
     vi.useFakeTimers({ toFake: ['Date', 'performance', 'hrtime'] });
@@ -301,8 +300,8 @@ describe('settled, with a handler that fails in manual time,', () => {
     [10, { failures: 9 }],
     [31, { failures: 30 }],
     [1, { options: { retry: {} } }],
-    [12, { options: { dedup: { maxAttempts: 12 } } }],
-    [12, { options: { fifo: { maxAttempts: 12 } }, stream: 's' }],
+    [11, { options: { retry: { attempts: 11, maxMs: 0 } } }],
+    [11, { options: { retry: { attempts: 11, maxMs: 0 } }, stream: 's' }],
     [12, { policy: 12 }],
   ])('resolves after %i runs: %j', async (runs, given) => expect(await run(given)).toBe(runs));
 });

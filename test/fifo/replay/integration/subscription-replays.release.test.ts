@@ -60,17 +60,6 @@ test('a replay fails if a later replay replaces it before it returns', async () 
   expect(log.warn).not.toHaveBeenCalledWith({ subscription: 'crm' }, unchecked);
 });
 
-test('a replay warns about a worker of version 0.4.0', async () => {
-  const { ptk, log, requestReplay } = await withHeldSeeks();
-  const warning = [{ subscription: 'crm' }, expect.stringContaining('version 0.4.0 or earlier')];
-  await (await requestReplay(60_000))();
-  expect(log.warn).not.toHaveBeenCalledWith(...warning);
-  for (const { ref } of (await ptk.firestore.collection('ptk-services').get()).docs)
-    await ref.update({ history: null });
-  await (await requestReplay(60_000))();
-  expect(log.warn).toHaveBeenCalledWith(...warning);
-});
-
 test('a replay warns if it cannot check for a later replay', async () => {
   const { ptk, log, requestReplay } = await withHeldSeeks();
   const finish = await requestReplay(60_000);
