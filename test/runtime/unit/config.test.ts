@@ -6,7 +6,7 @@ import { readOptions } from '../../../src/shared/core/options.ts';
 import { dedupOptions } from '../../../src/shared/dedup/options.ts';
 import { fifoOptions } from '../../../src/shared/fifo/options.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
-import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { memoryFifoStore, memoryRecordStore } from '../../../src/testing/memory.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 
@@ -144,7 +144,10 @@ describe('the destination of a dead letter', () => {
               ? Promise.reject(new Error('timeout'))
               : database !== undefined,
           recordsOf: (async () => memoryRecordStore(system.clock)) as never,
-          store: (async () => ({ deadLetters: { get: async () => undefined, put } })) as never,
+          store: (async () => ({
+            cursors: memoryFifoStore(system.clock),
+            deadLetters: { get: async () => undefined, put },
+          })) as never,
           resources: {
             topic: async () => {},
             subscription: async () => void events.push('created'),
