@@ -1,4 +1,4 @@
-runtime: nodejs24
+runtime: nodejs26
 entrypoint: node app.mjs
 inbound_services:
   - warmup

@@ -44,6 +44,8 @@ const agentOptions = {
   httpProxy: proxies.http_proxy ?? proxies.HTTP_PROXY ?? '',
   httpsProxy: proxies.https_proxy ?? proxies.HTTPS_PROXY ?? '',
   proxyTunnel: false,
+  // The handling of early responses and large bodies below relies on HTTP/1.1.
+  allowH2: false,
   headersTimeout: responseTimeoutMs,
 };
 

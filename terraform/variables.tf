@@ -655,13 +655,13 @@ variable "source_archives" {
 }
 
 variable "runtime" {
-  description = "Node.js runtime of the functions and App Engine. The archives require Node.js 24."
+  description = "Node.js runtime of the functions and App Engine. The archives require Node.js 26."
   type        = string
-  default     = "nodejs24"
+  default     = "nodejs26"
 
   validation {
-    condition     = contains(["nodejs24"], var.runtime)
-    error_message = "runtime must be nodejs24, for which the archives are built."
+    condition     = contains(["nodejs26"], var.runtime)
+    error_message = "runtime must be nodejs26, for which the archives are built."
   }
 }
 

@@ -23,7 +23,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - name: Check that the tag matches package.json
         run: test "$GITHUB_REF_NAME" = "v$(jq -r .version package.json)"
       - name: Name the repository, which provenance requires
@@ -46,7 +46,7 @@ jobs:
     steps:
       - uses: actions/setup-node@v5
         with:
-          node-version: 24
+          node-version: 26
       - uses: actions/download-artifact@v5
         with:
           name: package

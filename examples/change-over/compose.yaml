@@ -1,6 +1,6 @@
 services:
   emulator:
-    image: node:24
+    image: node:26
     # The project in which the package is installed.
     volumes: [".:/project:ro"]
     working_dir: /project

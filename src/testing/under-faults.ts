@@ -133,7 +133,7 @@ async function runSeed(
     async (limits) => {
       const removeRule = emulator.faults.add(lostCommit);
       try {
-        for (let isOver = false; !isOver; ) {
+        for (let isOver = false; !isOver;) {
           const before = restarts.count() + expediting.count();
           await settled(limits);
           await restarts.ended();

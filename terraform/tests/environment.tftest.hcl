@@ -145,7 +145,7 @@ run "the_release_takes_calls_of_a_queue_that_empties_itself_and_makes_no_tasks_t
       service        = "default"
       instance_class = "F1"
       max_instances  = 1
-      runtime        = "nodejs24"
+      runtime        = "nodejs26"
       bucket         = "sources"
       object         = "appengine.zip"
     }

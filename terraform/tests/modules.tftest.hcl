@@ -206,7 +206,7 @@ run "a_function_name_too_long_for_its_invoker" {
     region          = "europe-west1"
     name            = "fifteen-letters-release"
     entry_point     = "release"
-    runtime         = "nodejs24"
+    runtime         = "nodejs26"
     source_code     = { bucket = "b", object = "o", builder_id = "i", repository = "r" }
     account_email   = "release@my-project-1.iam.gserviceaccount.com"
     environment     = {}

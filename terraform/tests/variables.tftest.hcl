@@ -294,7 +294,7 @@ run "names_in_upper_case_and_names_of_something_else" {
     app_engine            = { service = "Release" }
     firestore             = { name = "(default)" }
     source_archives       = { functions = "./dist" }
-    runtime               = "nodejs26"
+    runtime               = "nodejs24"
     functions             = { memory = "512" }
     notification_channels = ["1234567890"]
   }

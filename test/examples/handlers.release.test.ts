@@ -1,10 +1,10 @@
 import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base';
+  TracerProvider,
+} from '@opentelemetry/sdk-trace';
 import { expect, onTestFinished } from 'vitest';
 import { addUpPayments } from '../../examples/batch-transaction.ts';
 import { loadRows } from '../../examples/batches.ts';
@@ -210,7 +210,7 @@ example(
 // The example caches the first tracer that it gets, so all runs of its test must share this
 // exporter and provider.
 const exporter = new InMemorySpanExporter();
-const provider = new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
+const provider = new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] });
 
 example('traced.ts', 'each checkout has one trace through its delay', async ({ connect }) => {
   trace.setGlobalTracerProvider(provider);

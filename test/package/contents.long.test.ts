@@ -66,10 +66,10 @@ test('on an unsupported Node version, every entry point names the required versi
     console.log([...told].join());
   `,
     '--import',
-    `data:text/javascript,Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '22.12.0' } })`,
+    `data:text/javascript,Object.defineProperty(process, 'versions', { value: { ...process.versions, node: '24.21.0' } })`,
   );
   expect(entries).toHaveLength(20);
-  expect(stdout.trim()).toBe('pubsub-toolkit needs Node.js 22.13 or later, and this is 22.12.0');
+  expect(stdout.trim()).toBe('pubsub-toolkit needs Node.js 26 or later, and this is 24.21.0');
 });
 
 test('with source maps a stack names the file and line of the source', () => {

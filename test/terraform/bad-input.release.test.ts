@@ -26,14 +26,14 @@ const mistakes = [
     what: 'variables outside their limits',
     variables: {
       subscription: { ack_deadline_seconds: 601 },
-      runtime: 'nodejs26',
+      runtime: 'nodejs24',
       firestore: { name: '(default)' },
       name_prefix: 'abcdefghijklmnop',
       routes: { billing: { ...billingRoute, timeout_seconds: 301 } },
     },
     messages: [
       'subscription.ack_deadline_seconds must be between 10 and 600.',
-      'runtime must be nodejs24',
+      'runtime must be nodejs26',
       'routes.billing.timeout_seconds is 301: the timeout must be a whole number from 1 to 300.',
       'firestore.name is (default), which exists or is made by App Engine: set firestore.create = false to use it, or another firestore.name.',
       'name_prefix must have 1-15 lower-case letters, digits and hyphens, start with a letter (not with goog) and not end with a hyphen',

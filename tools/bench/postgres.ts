@@ -77,7 +77,7 @@ async function drain(setup: Setup): Promise<Figures> {
       await transaction.query('COMMIT').finally(() => transaction.release());
     }
     const tookMs = await msOf(async () => {
-      for (let published = 0; published < count; ) published += (await ptk.tick()).published;
+      for (let published = 0; published < count;) published += (await ptk.tick()).published;
     });
     await pool.query(`DROP SCHEMA ${name} CASCADE`);
     await close();

@@ -155,12 +155,11 @@ const escapeNonAscii = (code: string): string =>
  * that old versions can parse.
  */
 function versionCheck(engines: string): string {
-  const [, major, minor] = /^>=(\d+)\.(\d+)$/.exec(engines) ?? [];
+  const [, major] = /^>=(\d+)$/.exec(engines) ?? [];
   if (major === undefined)
-    throw new Error(`engines.node is "${engines}"; it must be one such as >=22.13`);
-  return `const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < ${major} || (major === ${major} && minor < ${minor}))
-  throw new Error('pubsub-toolkit needs Node.js ${major}.${minor} or later, and this is ' + process.versions.node);
+    throw new Error(`engines.node is "${engines}"; it must be one such as >=26`);
+  return `if (parseInt(process.versions.node, 10) < ${major})
+  throw new Error('pubsub-toolkit needs Node.js ${major} or later, and this is ' + process.versions.node);
 `;
 }
 

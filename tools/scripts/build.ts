@@ -174,7 +174,7 @@ async function buildDeployable({
     private: true,
     type: 'module',
     main: bundle,
-    engines: { node: '24' },
+    engines: { node: '26' },
     scripts,
     dependencies,
   };

@@ -12,7 +12,7 @@ runs:
   steps:
     - uses: actions/setup-node@v5
       with:
-        node-version: 24
+        node-version: 26
         cache: npm
     - uses: hashicorp/setup-terraform@v3
       with:

@@ -50,13 +50,7 @@ export type ServiceName = 'pubsub' | 'firestore' | 'tasks';
  * called, because it is real while other services are emulators.
  */
 export type Reach =
-  | 'answers'
-  | 'silent'
-  | 'slow'
-  | 'stranger'
-  | 'disabled'
-  | 'missing'
-  | 'elsewhere';
+  'answers' | 'silent' | 'slow' | 'stranger' | 'disabled' | 'missing' | 'elsewhere';
 
 export type WrongSetting = { readonly name: string; readonly why: string };
 

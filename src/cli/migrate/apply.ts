@@ -106,7 +106,7 @@ export async function applyIndexFile(
   }
 
   let last = { line: '', atMs: 0 };
-  for (let pauses = 0; ; ) {
+  for (let pauses = 0; ;) {
     await pollOperations();
     const steps = decideSteps(file, {
       indexes: await retrying(() => admin.indexes(groups)),

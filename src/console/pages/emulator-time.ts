@@ -23,7 +23,7 @@ const tasksAtOnce = 100;
 function nextDueMs({ tasks, time }: Pick<Emulator, 'tasks' | 'time'>): number | undefined {
   const nowMs = time.nowMs();
   let next: number | undefined;
-  for (let after: { readonly dueAtMs: number; readonly name: string } | undefined; ; ) {
+  for (let after: { readonly dueAtMs: number; readonly name: string } | undefined; ;) {
     const page = tasks.pending(undefined, { after, limit: tasksAtOnce });
     for (const { dueAtMs, body } of page) {
       if (next !== undefined && dueAtMs >= next) return next;

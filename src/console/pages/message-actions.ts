@@ -6,8 +6,6 @@ import { type Html, html } from '../view/html.ts';
 import { form as formOf } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
-type RawJson = { rawJSON(source: string): unknown };
-
 /**
  * A JSON reviver that keeps numbers as written. An account number, for example, may have more
  * digits than a JavaScript number can hold.
@@ -16,7 +14,7 @@ const asWritten = (
   _: string,
   value: unknown,
   { source = '' }: { readonly source?: string } = {},
-): unknown => (typeof value === 'number' ? (JSON as unknown as RawJson).rawJSON(source) : value);
+): unknown => (typeof value === 'number' ? JSON.rawJSON(source) : value);
 
 /** JSON that is nested deeper is not indented, because indentation would multiply its size. */
 const indentedLevels = 100;

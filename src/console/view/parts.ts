@@ -133,8 +133,7 @@ export const facts = (rows: readonly (readonly [string, Shown])[]): Html =>
 
 /** A table column. A column of numbers is right-aligned, and `hint` explains the heading. */
 export type Column =
-  | string
-  | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
+  string | { readonly title: string; readonly isNumber?: boolean; readonly hint?: string };
 
 /**
  * A table row. With an `id` that is unique on its page, the row and the focus in it survive a

@@ -72,11 +72,7 @@ export function sqliteJournal(folder: string): Journal {
     } catch (error) {
       // The SQLite transaction is rolled back, but `pending` keeps the changes in memory for the
       // next write. No call succeeds until its changes are on disk.
-      try {
-        database.exec('ROLLBACK');
-      } catch {
-        // SQLite has already rolled back. Node.js 22.13 has no `isTransaction` to check that first.
-      }
+      if (database.isTransaction) database.exec('ROLLBACK');
       throw error;
     }
   };

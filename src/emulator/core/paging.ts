@@ -24,7 +24,7 @@ export function insertSorted<Item>(
  */
 export function firstIndex<Item>(items: readonly Item[], fits: (item: Item) => boolean): number {
   let low = 0;
-  for (let high = items.length; low < high; ) {
+  for (let high = items.length; low < high;) {
     const middle = (low + high) >> 1;
     if (fits(items[middle] as Item)) high = middle;
     else low = middle + 1;

@@ -101,7 +101,7 @@ const segmentPattern = /(?:`((?:[^`\\]|\\.)+)`|([A-Za-z_][A-Za-z_0-9]*))(\.|$)/s
 export function parseFieldPath(text: string): FieldPath {
   const segments: string[] = [];
   segmentPattern.lastIndex = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const match = segmentPattern.exec(text);
     if (!match) throw invalidArgument(`"${text}" is not a field path`);
     const [, quoted, simple, end] = match;

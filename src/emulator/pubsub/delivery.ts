@@ -44,7 +44,7 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
 
   const deliverAll = () => {
     waking = false;
-    for (let progress = true; progress; ) {
+    for (let progress = true; progress;) {
       progress = false;
       for (const consumer of consumers) {
         const deliveries = take(consumer);

@@ -3,14 +3,7 @@ import { type Seconds, toSeconds } from './instant.ts';
 import type { Routing } from './queue-settings.ts';
 
 export type Method =
-  | 'HTTP_METHOD_UNSPECIFIED'
-  | 'POST'
-  | 'GET'
-  | 'HEAD'
-  | 'PUT'
-  | 'DELETE'
-  | 'PATCH'
-  | 'OPTIONS';
+  'HTTP_METHOD_UNSPECIFIED' | 'POST' | 'GET' | 'HEAD' | 'PUT' | 'DELETE' | 'PATCH' | 'OPTIONS';
 type Payload<Body> = {
   readonly httpMethod: Method;
   readonly headers: Readonly<Record<string, string>>;
@@ -34,8 +27,7 @@ export type View = 'VIEW_UNSPECIFIED' | 'BASIC' | 'FULL';
 
 /** A task's request, for either an App Engine target or an HTTP target. */
 export type Target =
-  | { readonly appEngineHttpRequest: AppEngineHttpRequest }
-  | { readonly httpRequest: HttpRequest };
+  { readonly appEngineHttpRequest: AppEngineHttpRequest } | { readonly httpRequest: HttpRequest };
 
 export type Attempt = {
   readonly scheduledAtMs: number;

@@ -115,7 +115,7 @@ export function withStoredLetters(
 
   const pullShown = async (maxMessages: number): Promise<DeadLetterMessage[]> => {
     // Hidden copies are redelivered when their lease expires.
-    for (let repeats = 0; repeats <= hidden.size; ) {
+    for (let repeats = 0; repeats <= hidden.size;) {
       const pulled = await subscription.pull(maxMessages);
       if (pulled.length === 0) break;
       repeats = pulled.every(({ messageId }) => hidden.has(messageId))

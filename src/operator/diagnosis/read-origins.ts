@@ -25,7 +25,7 @@ export async function readFurtherOrigins(
   if (publishedNameOf(stream) !== stream) return [];
   const prefix = originPrefixOf(stream);
   const names = new Set(await originsWithCursor(queries, { consumer, stream }));
-  for (let after = prefix; names.size < maxOrigins; ) {
+  for (let after = prefix; names.size < maxOrigins;) {
     const [parked] = await queries.parkedByStream({ consumer, stream: after }, 1);
     if (!parked?.stream.startsWith(prefix)) break;
     names.add(cursorNameOf(parked.stream));

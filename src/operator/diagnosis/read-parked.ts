@@ -46,7 +46,7 @@ export async function lowestParked(
   const found: ParkedRow[] = [];
   // One stream may have a million messages, so this jumps from stream to stream. Each query asks
   // for two rows for each stream that the previous one found.
-  for (let size = 2, stream = after; found.length < wanted && size > 0; ) {
+  for (let size = 2, stream = after; found.length < wanted && size > 0;) {
     const messages = await queries.parkedByStream({ consumer, stream }, size);
     const lowest = messages.filter((row, index) => row.stream !== messages[index - 1]?.stream);
     found.push(...lowest);
@@ -94,7 +94,7 @@ export async function streamsWithParked(
   /** The consumers that have more parked messages than that. */
   const consumers: string[] = [];
   // These have waited longest for a sweep, so a stuck stream is found among many that move.
-  for (let after = ''; ; ) {
+  for (let after = ''; ;) {
     if (readsLeft() <= 0) return { rows: oldest, isMore: true };
     const found = await queries.parkedByDueTime(after, dueFirst);
     oldest.push(...found);

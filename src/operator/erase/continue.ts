@@ -90,7 +90,7 @@ export async function eraseInCursors(
     .filter((name) => !names.some((other) => other !== name && name.startsWith(other)))
     .map((name) => encodeName(name, attribute.stream));
   // Jumps from consumer to consumer.
-  for (let after: string | undefined; prefixes.length > 0; ) {
+  for (let after: string | undefined; prefixes.length > 0;) {
     const [first] = await timed(parts, records).list('', 1, after);
     if (!first) return;
     const scope = `${first.id.split('~')[0]}~`;

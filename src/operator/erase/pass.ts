@@ -79,7 +79,7 @@ export async function* pagesOf<R>(
   records: Pick<ListedRecords<R>, 'list'>,
   prefix = '',
 ): AsyncGenerator<readonly Listed<R>[]> {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await timed(parts, records).list(prefix, pageSize, after);
     yield page;
     if (page.length < pageSize) return;

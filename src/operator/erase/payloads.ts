@@ -74,7 +74,7 @@ export async function removePayloads(
     return choice.guard ? choice.guard(one, remove) : remove;
   };
 
-  for (let page = await payloads.list(pageSize); page.length > 0; ) {
+  for (let page = await payloads.list(pageSize); page.length > 0;) {
     await pass.page('payloads', page, planOf);
     page = await payloads.list(pageSize, page.at(-1)?.id);
   }

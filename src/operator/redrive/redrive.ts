@@ -111,8 +111,7 @@ export type RedriveCounts = {
 type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
 /** `run`: the message is to run again. `note`: extra information for the operator. */
 type RedriveOutcome =
-  | { readonly kind: 'run' | 'settled'; readonly note?: string | undefined }
-  | Left;
+  { readonly kind: 'run' | 'settled'; readonly note?: string | undefined } | Left;
 
 const storeTimeoutMs = 10_000;
 const conflictNote =

@@ -76,7 +76,7 @@ export async function* batchesOf(
 ): AsyncGenerator<readonly DeadLetterMessage[]> {
   const seen = new Set<string>();
   // Dead letters are redelivered when their lease expires, and new ones may be queued behind them.
-  for (let repeats = 0; repeats <= seen.size; ) {
+  for (let repeats = 0; repeats <= seen.size;) {
     const pulled = await deadLetters.pull(size);
     if (pulled.length === 0) return;
     const fresh: DeadLetterMessage[] = [];

@@ -32,7 +32,7 @@ export async function requestRetry(
   const keyParts = { ...given, store: given.records };
   const recordId = dedupIdOf({ consumer, key });
   let seen = attempts;
-  for (let current = await settledGet(keyParts, recordId); ; ) {
+  for (let current = await settledGet(keyParts, recordId); ;) {
     const refused = retryNowRefusalOf(current, seen);
     if (refused || !current) return refused ?? retryNowRefusal('unknown');
     const { record, version } = current;
@@ -63,7 +63,7 @@ export async function requestRetry(
 
 /** @returns false if a process holds the stored retry */
 async function makeDue(parts: WaitParts, id: string, first: Stored<RetryRecord>): Promise<boolean> {
-  for (let current: Stored<RetryRecord> | undefined = first; current; ) {
+  for (let current: Stored<RetryRecord> | undefined = first; current;) {
     const record: RetryRecord = current.record;
     refuseUnreadable(record, `the retry ${id}`);
     if (isLeased(current)) return false;

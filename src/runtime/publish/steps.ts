@@ -87,7 +87,7 @@ function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
 
 function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[] {
   const steps: PublishStep[] = [];
-  for (let from = 0; from < messages.length; ) {
+  for (let from = 0; from < messages.length;) {
     const next = messages.slice(from, from + transactionMessages);
     const count = countThatFits(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
     const group = next.slice(0, count);

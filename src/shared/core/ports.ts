@@ -95,8 +95,7 @@ export type Stored<R> = {
 };
 
 export type PutResult<R> =
-  | { readonly version: Version }
-  | { readonly conflict: Stored<R> | undefined };
+  { readonly version: Version } | { readonly conflict: Stored<R> | undefined };
 
 /** Stores one record per key, with compare-and-set writes. */
 export interface RecordStore<R extends Revised> {
@@ -205,8 +204,7 @@ export interface PayloadStore {
 
 /** A recurring schedule: a fixed interval or a cron pattern. */
 export type Recurrence =
-  | { readonly everyMs: number }
-  | { readonly cron: string; readonly timeZone: string };
+  { readonly everyMs: number } | { readonly cron: string; readonly timeZone: string };
 
 /** Computes the occurrences of a recurring schedule. */
 export interface Calendar {

@@ -39,8 +39,7 @@ export type Draft = {
 
 /** A draft whose payload is either `data` or `json`. */
 export type WithBody<D extends Draft> =
-  | D
-  | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
+  D | (Omit<D, 'data' | 'json'> & { readonly data?: undefined; readonly json: Json });
 
 /**
  * The limit on a user's attributes. Pub/Sub allows 100, and the toolkit adds its own on every hop.

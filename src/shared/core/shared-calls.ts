@@ -6,9 +6,7 @@ import type { Clock } from './ports.ts';
  * call of its own.
  */
 export type SharedResult<Response> =
-  | { readonly response: Response }
-  | { readonly error: unknown }
-  | 'alone';
+  { readonly response: Response } | { readonly error: unknown } | 'alone';
 
 /** A request's share of a call's limits. Requests with a common id never share a call. */
 type RequestSize = {

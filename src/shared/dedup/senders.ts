@@ -94,7 +94,7 @@ export function createSenderKeys(
       const sender = senderOf(message, work.key);
       if (sender === undefined) return work;
       const { documentId, claim } = ownerClaimOf(sender, work.key);
-      for (let current: Stored<DedupRecord> | undefined; ; ) {
+      for (let current: Stored<DedupRecord> | undefined; ;) {
         const write = decideSender(current, claim);
         const put =
           write &&

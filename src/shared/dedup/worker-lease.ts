@@ -77,7 +77,7 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
     });
 
   const hold = async () => {
-    for (let triesLeft = leaveTries; ; ) {
+    for (let triesLeft = leaveTries; ;) {
       const isBusy = commits.count >= busyCommits && !isClosed;
       commits = { count: 0, sinceMs: clock.monotonicMs() };
       if (!isBusy) held = undefined;

@@ -35,7 +35,7 @@ async function applyToEntry(
   first: Entry,
   decide: (current: Entry) => CancellationDecision,
 ): Promise<{ readonly outcome: CancellationDecision['outcome']; readonly isCancelled: boolean }> {
-  for (let current = first; ; ) {
+  for (let current = first; ;) {
     const { outcome, write } = decide(current);
     const put = write && (await putEntry(parts, write, versionOrAbsent(current)));
     if (put?.kind === 'outdated') {

@@ -165,7 +165,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     decide: (current: Stored<DelayRecord>) => CallDecision | Promise<CallDecision>,
     generation?: number,
   ) => {
-    for (let stored = current; stored; ) {
+    for (let stored = current; stored;) {
       if (generation !== undefined && readable(stored).generation !== generation)
         return { kind: 'changed' as const };
       const decision = await decide(stored);

@@ -149,7 +149,7 @@ export async function scheduleEntry(
   current?: Stored<DelayRecord>,
 ): Promise<Scheduled> {
   const wanted = await requestedEntryOf(parts, request, nowMs);
-  for (let stored = current; ; ) {
+  for (let stored = current; ;) {
     const { kind, record: decided } = decideSchedule(stored, wanted, parts.calendar);
     if (stored && kind !== 'write') return { kind, record: decided, stored };
     const before = stored?.record;

@@ -194,7 +194,7 @@ export async function* pagesOf(
   ledger: Pick<DelayLedger, 'inState'>,
   state: DelayState,
 ): AsyncGenerator<readonly Listed[], void, undefined> {
-  for (let after: LedgerPageCursor | undefined; ; ) {
+  for (let after: LedgerPageCursor | undefined; ;) {
     const page = await ledger.inState(state, pageSize, after);
     yield page;
     const last = page.at(-1);

@@ -206,7 +206,7 @@ export function createMissingTasks(parts: MissingTasksParts) {
     async once(signal: AbortSignal): Promise<TasksPass> {
       const atMs = clock.nowMs();
       const total = { created: 0, failed: 0 };
-      for (let isLeft = true; isLeft && !signal.aborted; ) {
+      for (let isLeft = true; isLeft && !signal.aborted;) {
         const [marks, skipped] = [await openMarks(atMs), skippedUntilMs.size];
         const outcomes = await createAll(marks);
         for (const outcome of outcomes) if (outcome !== 'none') total[outcome] += 1;

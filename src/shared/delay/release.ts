@@ -185,7 +185,7 @@ async function releaseEntry(
   // Reading first costs one call more than claiming with a version stored in the task. In return,
   // the task of a cancelled, replaced or published entry ends without a write, and a task that is
   // retried for days sees the current state.
-  for (let current = await getEntry(parts, ref.id); ; ) {
+  for (let current = await getEntry(parts, ref.id); ;) {
     const decision = decideRelease(current, dispatched);
     switch (decision.kind) {
       case 'missing': {
@@ -337,7 +337,7 @@ async function putOwn(
   { record, version }: ClaimedEntry,
   changed: (own: DelayRecord) => DelayRecord,
 ): Promise<{ readonly kind: 'applied'; readonly record: DelayRecord } | Outdated> {
-  for (let own = { record, version }; ; ) {
+  for (let own = { record, version }; ;) {
     const write = changed(own.record);
     const put = await putEntry(parts, write, own.version);
     if (put.kind === 'applied') return { kind: 'applied', record: write };

@@ -209,8 +209,7 @@ function decodeMessage(encoded: unknown): OutgoingMessage {
  * absent), or of a URL, with an OIDC token for that URL.
  */
 export type ReleaseTarget =
-  | { readonly service?: string | undefined }
-  | { readonly url: string; readonly account: string };
+  { readonly service?: string | undefined } | { readonly url: string; readonly account: string };
 
 /**
  * The attributes that releasing removes from a task's message. A redrive needs them to know the

@@ -30,10 +30,7 @@ import type { Positioned } from './stream-item.ts';
 // 4. Or wait (`parking/`).
 
 export type TurnResult =
-  | Turn
-  | (Passed & { readonly cursor: Cursor | undefined })
-  | TurnWait
-  | Move;
+  Turn | (Passed & { readonly cursor: Cursor | undefined }) | TurnWait | Move;
 
 /** Set if a delivery asks for the turn. */
 type TurnDelivery = Partial<Pick<LocalDelivery, 'context' | 'isParkable' | 'slot'>>;

@@ -78,7 +78,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
   const publishStream = async (stream: string, state: QueuedStream, isBusy: boolean) => {
     let start = isBusy ? gathered() : undefined;
     try {
-      for (let waits = 0; waits <= mostWaits && !signal.aborted; ) {
+      for (let waits = 0; waits <= mostWaits && !signal.aborted;) {
         // A slow turn continues, but gives up its slot.
         const started = limited(async () => {
           await start;

@@ -84,7 +84,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     const committed = own.isJustCommitted?.(stream) ? own.lastOf(stream) : undefined;
     let lowest = committed ? undefined : await lowestPending();
     let last = committed ?? (lowest && (await targetOf(stream, lowest)));
-    for (let waits = 0; last && !(lowest && isAfter(lowest, last)) && !signal.aborted; ) {
+    for (let waits = 0; last && !(lowest && isAfter(lowest, last)) && !signal.aborted;) {
       const turn = await relayStream(stream, signal, last);
       if (turn) turns.push(turn);
       else await backOff(waits++);
@@ -113,7 +113,7 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
       return false;
     };
     if (!listed) await pendingOf(collectId);
-    for (let waits = 0; ids.size > 0 && !signal.aborted; ) {
+    for (let waits = 0; ids.size > 0 && !signal.aborted;) {
       const pending = await pendingOf(({ id }) => ids.has(id));
       if (pending.length === 0 && listed) {
         for (const id of [...ids].slice(0, entriesAtOnce)) ids.delete(id);

@@ -334,7 +334,7 @@ export async function relayUnordered(
   const locked = new Set<string>();
   const accepts = ({ id, entry }: PendingEntry) =>
     !denials?.has(entry.topic) && !headStart?.appliesTo(entry) && !locked.has(id) && !isTaken(id);
-  for (let tries = 0; tries < claimTries && !turn.isLeft && !signal.aborted; ) {
+  for (let tries = 0; tries < claimTries && !turn.isLeft && !signal.aborted;) {
     const due = await streams.dueUnordered(clock.nowMs(), entriesAtOnce, accepts, fromMs);
     if (due.length === 0) break;
     const claimed = await streams.claimUnordered(due, clock.nowMs() + relayLeaseMs);

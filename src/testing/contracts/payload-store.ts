@@ -67,7 +67,7 @@ export function payloadStoreContract(
     const { store, ref } = await holding(bytes);
     await store.put(ref, bytes, 1);
     const { nowMs } = system.clock;
-    for (const overAtMs = nowMs() + 2; nowMs() < overAtMs; ) await store.get(ref);
+    for (const overAtMs = nowMs() + 2; nowMs() < overAtMs;) await store.get(ref);
     assertBytes(await store.get(ref), bytes);
   });
 

@@ -65,7 +65,7 @@ export function createGate(): Gate {
   };
 
   async function untilQuiet(): Promise<void> {
-    for (let seen = -1; seen !== activity; ) {
+    for (let seen = -1; seen !== activity;) {
       seen = activity;
       await Promise.all(pending);
       await turns();

@@ -111,10 +111,10 @@ test('help, version and completion need no setting', async () => {
 
 test('an unsupported Node version prints the required version and exits with 2', async () => {
   const old =
-    "data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'20.20.2'}})";
+    "data:text/javascript,Object.defineProperty(process,'versions',{value:{node:'24.21.0'}})";
   expect(await command('emulator', '--import', old)).toEqual([
     2,
     '',
-    'pubsub-toolkit: it needs Node 22.13 or later, and this is 20.20.2\n',
+    'pubsub-toolkit: it needs Node 26 or later, and this is 24.21.0\n',
   ]);
 });

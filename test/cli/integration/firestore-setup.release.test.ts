@@ -168,7 +168,7 @@ test.each([
       'grpc-status': status,
       'grpc-message': encodeURI(message),
     };
-    const server = http2.createServer().on('stream', (stream) =>
+    const server = http2.createServer().on('stream', (stream: http2.ServerHttp2Stream) =>
       stream
         .on('error', () => {})
         .resume()

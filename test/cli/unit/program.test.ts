@@ -120,6 +120,6 @@ describe('a failure', () => {
 
 test('the CLI’s minimum Node version matches package.json', () => {
   const { engines } = JSON.parse(readFileSync('package.json', 'utf8'));
-  const [, least] = /const least = '([\d.]+)'/.exec(readFileSync('src/cli/main.ts', 'utf8')) ?? [];
+  const [, least] = /const least = (\d+)/.exec(readFileSync('src/cli/main.ts', 'utf8')) ?? [];
   expect(engines.node).toBe(`>=${least}`);
 });

@@ -24,7 +24,7 @@ test('120 delayed messages are on three pages, none twice or left out, while ear
   const keys = Array.from({ length: 120 }, (_, index) => `call-${index}`);
   await publish(keys, 2 * hourMs);
   const shown: string[][] = [];
-  for (let url: string | undefined = `${consoleUrl(ptk.projectId)}delayed`; url !== undefined; ) {
+  for (let url: string | undefined = `${consoleUrl(ptk.projectId)}delayed`; url !== undefined;) {
     const page = await fetchPage(url);
     // The key is the third of seven columns.
     shown.push(page.texts('td').filter((_, index) => index % 7 === 2));

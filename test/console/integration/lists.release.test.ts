@@ -26,7 +26,7 @@ async function pagesOf<Row>(
   between: (page: number) => Promise<unknown>,
 ): Promise<Row[][]> {
   const pages: Row[][] = [];
-  for (let after: string | undefined; pages.length === 0 || after !== undefined; ) {
+  for (let after: string | undefined; pages.length === 0 || after !== undefined;) {
     const { rows, next } = await read(after);
     pages.push([...rows]);
     after = next;

@@ -304,7 +304,7 @@ describe('streams by name', () => {
       );
     await counters(upTo(120).map((n) => `b${1_000 + n}`));
     const pages: string[][] = [];
-    for (let after: string | undefined; pages.length === 0 || after !== undefined; ) {
+    for (let after: string | undefined; pages.length === 0 || after !== undefined;) {
       const page = await read(readStreams, '', after);
       pages.push(page.rows.map(({ stream }) => stream));
       after = page.next;

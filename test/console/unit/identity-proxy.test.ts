@@ -1,4 +1,4 @@
-import { generateKeyPairSync, sign } from 'node:crypto';
+import { generateKeyPairSync, type KeyObject, sign } from 'node:crypto';
 import type { IncomingMessage } from 'node:http';
 import { expect, test } from 'vitest';
 import { identityProxy } from '../../../src/console/identity-proxy.ts';
@@ -8,7 +8,7 @@ const [google, stranger] = [1, 2].map(() => generateKeyPairSync('ec', { namedCur
   Pair,
   Pair,
 ];
-type Pair = ReturnType<typeof generateKeyPairSync>;
+type Pair = { readonly publicKey: KeyObject; readonly privateKey: KeyObject };
 
 const callerOf = identityProxy({
   audience,

@@ -316,7 +316,7 @@ export function subscriberByHand(
     by: number,
     handle: (message: Delivered) => void,
   ): Promise<'ack' | 'nack'> => {
-    for (let seq = (await read()).cursor.last + 1; ; ) {
+    for (let seq = (await read()).cursor.last + 1; ;) {
       const [snapshot, parked] = (await db.getAll(ref, parkedRef(seq))) as [
         DocumentSnapshot,
         DocumentSnapshot,
@@ -343,7 +343,7 @@ export function subscriberByHand(
     nowMs: number,
   ): Promise<'ack' | 'nack'> => {
     const seq = Number(message.attributes['ptk-seq']);
-    for (let isParked = false; ; ) {
+    for (let isParked = false; ;) {
       const seen = await read();
       const found = classified(seen, seq, seq);
       if (found === 'own') return 'nack';

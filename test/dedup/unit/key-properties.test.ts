@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from 'node:util';
 import canonicalize from 'canonicalize';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { hash } from '../../../src/shared/core/message.ts';
 import { attributeKey, payloadKey } from '../../../src/shared/dedup/keys/keys.ts';
@@ -26,8 +26,8 @@ function shuffled(value: unknown, gen: fc.GeneratorValue): string {
 }
 
 describe('payloadKey', () => {
-  test('does not depend on the order of members', () => {
-    fc.assert(
+  test('does not depend on the order of members', async () => {
+    await fc.assert(
       fc.property(jsonValue, fc.gen(), (value, gen) => {
         expect(keyOf(shuffled(value, gen))).toBe(keyOf(JSON.stringify(value)));
       }),
@@ -35,12 +35,12 @@ describe('payloadKey', () => {
     );
   });
 
-  test('differs where the values differ', () => {
+  test('differs where the values differ', async () => {
     // Uses a small alphabet, so that equal values are generated too.
     const few = fc.jsonValue({ stringUnit: fc.constantFrom('a', ',', '"', '\0'), maxDepth: 2 });
     const sameValue = (one: unknown, other: unknown) =>
       isDeepStrictEqual(JSON.parse(JSON.stringify(one)), JSON.parse(JSON.stringify(other)));
-    fc.assert(
+    await fc.assert(
       fc.property(few, few, (one, other) => {
         expect(keyOf(JSON.stringify(one)) === keyOf(JSON.stringify(other))).toBe(
           sameValue(one, other),
@@ -50,8 +50,8 @@ describe('payloadKey', () => {
     );
   });
 
-  test('matches RFC 8785 for doubles and for strings without a leading NUL', () => {
-    fc.assert(
+  test('matches RFC 8785 for doubles and for strings without a leading NUL', async () => {
+    await fc.assert(
       fc.property(jsonValue, (value) => {
         const text = JSON.stringify(value);
         fc.pre(!text.includes('"\\u0000'));
@@ -61,7 +61,7 @@ describe('payloadKey', () => {
     );
   });
 
-  test('compares numbers by their exact decimal value', () => {
+  test('compares numbers by their exact decimal value', async () => {
     const written = fc.record({
       digits: fc.bigInt(9_007_199_254_740_980n, 9_007_199_254_741_000n),
       zeros: fc.nat(3),
@@ -71,7 +71,7 @@ describe('payloadKey', () => {
     const text = ({ digits, zeros, point }: Written) => `${digits}${'0'.repeat(zeros)}e-${point}`;
     const thousandfold = ({ digits, zeros, point }: Written) =>
       digits * 10n ** BigInt(zeros + 3 - point);
-    fc.assert(
+    await fc.assert(
       fc.property(written, written, (one, other) => {
         expect(keyOf(text(one)) === keyOf(text(other))).toBe(
           thousandfold(one) === thousandfold(other),
@@ -82,14 +82,14 @@ describe('payloadKey', () => {
   });
 });
 
-test('attributeKey differs where a value differs', () => {
+test('attributeKey differs where a value differs', async () => {
   const value = fc.string({
     unit: fc.constantFrom('a', ',', '"', '\\', '[', ']'),
     minLength: 1,
     maxLength: 4,
   });
   const pair = fc.record({ x: value, y: value });
-  fc.assert(
+  await fc.assert(
     fc.property(pair, pair, (one, other) => {
       const key = attributeKey('x', 'y');
       expect(

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
-import { createServer } from 'node:http2';
+import { createServer, type ServerHttp2Stream } from 'node:http2';
 import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -104,7 +104,7 @@ async function startDenying(): Promise<string> {
       'base64',
     ),
   };
-  const server = createServer().on('stream', (stream) =>
+  const server = createServer().on('stream', (stream: ServerHttp2Stream) =>
     stream.resume().respond(headers, { endStream: true }),
   );
   onTestFinished(() => void server.close());

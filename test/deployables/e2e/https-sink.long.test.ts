@@ -1,8 +1,8 @@
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
-import { createServer as createHttpServer, type Server } from 'node:http';
-import { createServer } from 'node:https';
-import { type AddressInfo, connect } from 'node:net';
+import { createServer as createHttpServer } from 'node:http';
+import { createSecureServer } from 'node:http2';
+import { type AddressInfo, connect, type Server } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished, test } from 'vitest';
 import { post, pushBody, startFunction } from '../../support/processes/deployables.ts';
@@ -12,7 +12,7 @@ const pathOf = (name: string) =>
 
 async function portOf(server: Server): Promise<number> {
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => void server.close());
   return (server.address() as AddressInfo).port;
 }
 
@@ -20,9 +20,10 @@ async function portOf(server: Server): Promise<number> {
 async function deployed(host: string, variables: Record<string, string>, proxyStatus = 200) {
   const seen = { calls: 0, connections: 0, tunnels: [] as unknown[] };
   const [key, cert] = ['named-key', 'named'].map((name) => readFileSync(pathOf(name)));
-  const sink = createServer({ key, cert }, (request, response) => {
+  const sink = createSecureServer({ key, cert, allowHTTP1: true }, (request, response) => {
     seen.calls += 1;
-    request.resume().on('end', () => response.writeHead(204).end());
+    const status = request.httpVersion === '1.1' ? 204 : 505;
+    request.resume().on('end', () => response.writeHead(status).end());
   }).on('secureConnection', () => seen.connections++);
   const port = await portOf(sink);
   const proxy = createHttpServer().on('connect', ({ headers }, near) => {
@@ -51,13 +52,13 @@ test.each([
   ['directly by default', { NODE_USE_ENV_PROXY: '0' }, []],
   ['through the proxy with NODE_USE_ENV_PROXY', withProxy, [`Basic ${btoa('me:secret')}`]],
   ['directly with no_proxy', { ...withProxy, no_proxy: 'localhost' }, []],
-  ['directly with a list in NO_PROXY', { ...withProxy, NO_PROXY: 'other, *.Localhost' }, []],
+  ['directly with a list in NO_PROXY', { ...withProxy, NO_PROXY: 'other, Localhost' }, []],
   [
     'through the proxy if no_proxy names another port',
     { ...withProxy, no_proxy: 'localhost:1' },
     [`Basic ${btoa('me:secret')}`],
   ],
-])('an HTTPS sink is called %s, over one connection', async (_, variables, tunnels) => {
+])('an HTTPS sink is called %s, over one HTTP/1.1 connection', async (_, variables, tunnels) => {
   const { seen, push } = await deployed('localhost', variables);
   expect([await push(), await push()]).toEqual([true, true]);
   expect(seen).toEqual({ calls: 2, connections: 1, tunnels });

@@ -1,5 +1,5 @@
 import { execFile } from 'node:child_process';
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -99,7 +99,7 @@ test("verify.py accepts only a current token of the route's account for its audi
     malformed: 'a.b.c',
   };
   const headers = Object.entries(tokens).map(([name, token]) => [name, `Bearer ${token}`]);
-  const [key] = (await google.jwks()).keys as JsonWebKey[];
+  const [key] = (await google.jwks()).keys as (webcrypto.JsonWebKey & { kid: string })[];
   const pem = createPublicKey({ key: { ...key }, format: 'jwk' }).export({
     type: 'pkcs1',
     format: 'pem',

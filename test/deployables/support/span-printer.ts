@@ -1,6 +1,6 @@
 import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import { BasicTracerProvider, type SpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { type SpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 
 // Preloaded with `--import`, it prints each finished span as a line of JSON.
 
@@ -14,5 +14,5 @@ const printer: SpanProcessor = {
   async shutdown() {},
 };
 
-trace.setGlobalTracerProvider(new BasicTracerProvider({ spanProcessors: [printer] }));
+trace.setGlobalTracerProvider(new TracerProvider({ spanProcessors: [printer] }));
 context.setGlobalContextManager(new AsyncLocalStorageContextManager().enable());

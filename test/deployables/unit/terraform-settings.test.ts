@@ -112,9 +112,9 @@ describe('Terraform', () => {
     ]);
   });
 
-  test('runs functions and App Engine on nodejs24', () => {
+  test('runs functions and App Engine on nodejs26', () => {
     expect(configurations.get('variables.tf')?.variable?.runtime?.[0]).toMatchObject({
-      default: 'nodejs24',
+      default: 'nodejs26',
     });
     const runtimes = ['deployables.tf', 'modules/functions/main.tf', 'modules/delay/main.tf'].map(
       (file) => /runtime += (.+)/.exec(textOf(file))?.[1],

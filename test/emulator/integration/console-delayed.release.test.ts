@@ -218,7 +218,7 @@ test('delayed messages are paged without repeats or gaps while earlier messages 
   const pages = consolePages(`http://${emulator().tasks.address}/console/`);
   const sizes: number[] = [];
   const shown: string[] = [];
-  for (let path = 'delayed'; path !== ''; ) {
+  for (let path = 'delayed'; path !== '';) {
     const markup = await pages.markup(path);
     const keys = [...markup.matchAll(/message\?key=(call-\d+)/g)].map(([, key = '']) => key);
     sizes.push(keys.length);

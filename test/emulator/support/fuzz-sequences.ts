@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect } from 'vitest';
 import { expectPermanent, fuzzing } from '../../support/clients/fuzz-service.ts';
 import type { Answer } from '../../support/clients/wire-client.ts';
@@ -32,7 +32,7 @@ export async function walks(
     picks: fc.tuple(pick, pick, pick),
   });
   let answered = 0;
-  const property = fc.asyncProperty(
+  const property = fc.property(
     fc.array(step, { minLength: length, maxLength: length, size: 'max' }),
     async (walk) => {
       await prepare();

@@ -1,11 +1,11 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { errorCodeOf } from '../../../src/shared/core/errors.ts';
 import { backOffAfter } from '../../../src/shared/core/retry-policy.ts';
 import { retry } from '../../../src/shared/failures/retries/verdict.ts';
 import { fuzzing } from '../../support/clients/fuzz-service.ts';
 
-test('the back-off doubles, has jitter also at its longest, and stays within its limits', () => {
+test('the back-off doubles, has jitter also at its longest, and stays within its limits', async () => {
   const policy = { attempts: 10, minMs: 1_000, maxMs: 10_000 };
   expect(
     [1, 2, 3, 4, 5, 1_000].map((failures) => [
@@ -20,7 +20,7 @@ test('the back-off doubles, has jitter also at its longest, and stays within its
     [8_000, 10_000],
     [8_000, 10_000],
   ]);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.nat(),
       fc.nat(),

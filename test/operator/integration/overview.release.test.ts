@@ -362,7 +362,7 @@ test('with 50 busy subscriptions each page stays within 300 reads, problems incl
   );
   const problems = await read(readProblems);
   const seen: string[] = [];
-  for (let after: string | undefined, isMore = true; isMore; ) {
+  for (let after: string | undefined, isMore = true; isMore;) {
     const page = await read(readOverview, { after });
     expect(page.reads).toBeLessThanOrEqual(Math.min(140, 300 - problems.reads));
     seen.push(...page.rows.map(({ name }) => name));

@@ -1,6 +1,6 @@
 import { context, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
-import { BasicTracerProvider, NoopSpanProcessor } from '@opentelemetry/sdk-trace-base';
+import { NoopSpanProcessor, TracerProvider } from '@opentelemetry/sdk-trace';
 import { afterEach, expect, test, vi } from 'vitest';
 import { lines } from '../../support/clients/pushes.ts';
 import { failures } from '../../support/fakes/failing-observers.ts';
@@ -55,7 +55,7 @@ test.each<[string, Faults]>([
   const runs: string[] = [];
   await ptk.subscribe('orders', ({ key }) => void runs.push(key), { transaction: true });
   const spanProcessors = [Object.assign(new NoopSpanProcessor(), faults.processor)];
-  const provider = Object.assign(new BasicTracerProvider({ spanProcessors }), faults.provider);
+  const provider = Object.assign(new TracerProvider({ spanProcessors }), faults.provider);
   trace.setGlobalTracerProvider(provider);
   context.setGlobalContextManager(
     Object.assign(new AsyncLocalStorageContextManager(), faults.manager),

@@ -3,10 +3,10 @@ import * as googleTracing from '@google-cloud/pubsub/build/src/telemetry-tracing
 import { context, SpanKind, SpanStatusCode, trace } from '@opentelemetry/api';
 import { AsyncLocalStorageContextManager } from '@opentelemetry/context-async-hooks';
 import {
-  BasicTracerProvider,
   InMemorySpanExporter,
   SimpleSpanProcessor,
-} from '@opentelemetry/sdk-trace-base';
+  TracerProvider,
+} from '@opentelemetry/sdk-trace';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { checkOut } from '../../../examples/traced.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
@@ -32,7 +32,7 @@ const { connectedAnew, connected, emulator, waitingKeys } = connections();
 const exporter = new InMemorySpanExporter();
 const register = () =>
   trace.setGlobalTracerProvider(
-    new BasicTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] }),
+    new TracerProvider({ spanProcessors: [new SimpleSpanProcessor({ exporter })] }),
   );
 
 beforeEach(() => {

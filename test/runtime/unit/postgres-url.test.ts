@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import pg from 'pg';
 import { expect, test } from 'vitest';
 import {
@@ -41,7 +41,7 @@ test.each([
   }
 });
 
-test('a URL is rejected only if pg cannot read it', () => {
+test('a URL is rejected only if pg cannot read it', async () => {
   const pieces = [...'a1:@/?#%& []=é,\\', '%41', '%2F', '%ab', '@/', '?host=', '?password='];
   const text = fc.string({ unit: fc.constantFrom(...pieces), maxLength: 4 });
   const isReadable = (connectionString: string) => {
@@ -51,7 +51,7 @@ test('a URL is rejected only if pg cannot read it', () => {
       return false;
     }
   };
-  fc.assert(
+  await fc.assert(
     fc.property(text, text, text, (password, host, rest) => {
       const given = `postgres://shop:${password}@${host}/${rest}`;
       expect(urlFault(given) === undefined).toBe(isReadable(given));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { searchSize, seed } from '../runner/seed.ts';
 import { arbitraryRequest, type Plausible } from './arbitrary-requests.ts';
@@ -113,7 +113,7 @@ export function fuzzService({
       test(`${method.name} answers a permanent code to any request`, {
         timeout: fuzzTimeoutMs,
       }, async () => {
-        const property = fc.asyncProperty(requests, async (asked) => {
+        const property = fc.property(requests, async (asked) => {
           await sendAndCheck(
             method,
             asked.map((request) =>
@@ -128,7 +128,7 @@ export function fuzzService({
     test('a body that is no request answers a permanent code, whatever the method', {
       timeout: fuzzTimeoutMs,
     }, async () => {
-      const property = fc.asyncProperty(
+      const property = fc.property(
         fc.constantFrom(...methods.map(({ name }) => name)),
         randomBytes,
         async (name, body) => {

@@ -1,4 +1,4 @@
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { createServer, type IncomingMessage, type Server } from 'node:http';
 import { OAuth2Client } from 'google-auth-library';
 import type { Identity } from '../../../src/emulator/core/oidc.ts';
@@ -114,7 +114,7 @@ export async function startFront({
 
 async function certificates(identity: Identity): Promise<Record<string, string>> {
   const { keys } = (await identity.jwks()) as {
-    readonly keys: readonly (JsonWebKey & { readonly kid: string })[];
+    readonly keys: readonly (webcrypto.JsonWebKey & { readonly kid: string })[];
   };
   return Object.fromEntries(
     keys.map((key) => [

@@ -95,7 +95,7 @@ const limits: readonly (readonly [
   [
     'google_cloudfunctions2_function',
     'build_config.runtime',
-    ['nodejs22', 'nodejs24'],
+    ['nodejs22', 'nodejs26'],
     ['nodejs20', 'node24'],
   ],
   [

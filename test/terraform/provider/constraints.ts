@@ -137,8 +137,8 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
   google_cloudfunctions2_function: {
     name: resourceName,
     'build_config.runtime': like(
-      /^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/,
-      'a runtime that takes new functions, as nodejs24',
+      /^(nodejs(22|24|26)|python3\d+|go1\d+|java\d+)$/,
+      'a runtime that takes new functions, as nodejs26',
     ),
     'build_config.service_account': takenFrom(
       /^projects\/[^/]+\/serviceAccounts\/[^/]+$/,
@@ -169,8 +169,8 @@ export const constraints: Readonly<Record<string, Readonly<Record<string, Constr
       'of lower-case letters, digits and hyphens',
     ),
     runtime: like(
-      /^(nodejs(22|24)|python3\d+|go1\d+|java\d+)$/,
-      'a runtime that takes new versions, as nodejs24',
+      /^(nodejs(22|24|26)|python3\d+|go1\d+|java\d+)$/,
+      'a runtime that takes new versions, as nodejs26',
     ),
     instance_class: oneOf('F1', 'F2', 'F4', 'F4_1G', 'B1', 'B2', 'B4', 'B4_1G', 'B8'),
     'deployment.zip.source_url': takenFrom(

@@ -54,7 +54,7 @@ export async function openRig<Started extends Program>(
 
   const rest: Rig['rest'] = async (condition, quietLooks = 5) => {
     const untilMs = performance.now() + patienceMs;
-    for (let looks = 0; looks < quietLooks; ) {
+    for (let looks = 0; looks < quietLooks;) {
       if (performance.now() > untilMs)
         throw failure(
           `no rest; ${handled().length} of ${expected.length} handled, ${pubsub.backlog()} without an ack`,

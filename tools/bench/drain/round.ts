@@ -35,7 +35,7 @@ const settlingMessages = 2_000;
  * @throws if the count stops growing
  */
 async function untilAll({ name, messages }: Backlog, count: () => Promise<number>) {
-  for (let [done, idleMs] = [0, 0]; done < messages; ) {
+  for (let [done, idleMs] = [0, 0]; done < messages;) {
     await sleep(pollMs);
     const now = await count();
     idleMs = now > done ? 0 : idleMs + pollMs;

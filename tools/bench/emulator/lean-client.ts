@@ -58,7 +58,7 @@ function framed(message: Buffer): Buffer {
 
 function messagesIn(bytes: Buffer): Buffer[] {
   const messages: Buffer[] = [];
-  for (let at = 0; at + prefixBytes <= bytes.length; ) {
+  for (let at = 0; at + prefixBytes <= bytes.length;) {
     const end = at + prefixBytes + bytes.readUInt32BE(at + 1);
     messages.push(bytes.subarray(at + prefixBytes, end));
     at = end;

@@ -9,8 +9,7 @@ export type GoogleService = 'pubsub' | 'firestore';
  * The Java command that starts one of Google's emulators, or a message that says what is missing.
  */
 export type Installed =
-  | { readonly folder: string; readonly args: readonly string[] }
-  | { readonly missing: string };
+  { readonly folder: string; readonly args: readonly string[] } | { readonly missing: string };
 
 export type RunningGoogleEmulator = Running & { readonly address: string };
 

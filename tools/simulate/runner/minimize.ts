@@ -45,7 +45,7 @@ export async function shortened<
     }
     return false;
   };
-  for (let size = Number.POSITIVE_INFINITY; sizeOf(shortest) < size; ) {
+  for (let size = Number.POSITIVE_INFINITY; sizeOf(shortest) < size;) {
     size = sizeOf(shortest);
     for (const name of lists)
       for (const stays of cutsOf(shortest[name].length))

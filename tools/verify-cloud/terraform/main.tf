@@ -33,7 +33,7 @@ resource "google_cloud_run_v2_service" "sink" {
     service_account = google_service_account.sink.email
 
     containers {
-      image   = "docker.io/library/node:24-slim"
+      image   = "docker.io/library/node:26-slim"
       command = ["node"]
       args    = ["--input-type=module", "--eval", file("${path.module}/sink.mjs")]
     }

@@ -182,7 +182,7 @@ export function firestoreFifoStore(
         // Skips from stream to stream, because a stream that stalled for a weekend may have a
         // million parked messages. The page size is at most twice the number of streams on the
         // previous page, so each stream costs about two reads.
-        for (let limit = 2; limit > 0; ) {
+        for (let limit = 2; limit > 0;) {
           const page = await withStoreErrors(() =>
             runQuery(range.where('stream', '>', last).limit(limit)),
           );

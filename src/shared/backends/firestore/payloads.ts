@@ -107,7 +107,7 @@ export function firestorePayloadStore(
     },
     async get(ref) {
       const chunks: Uint8Array[] = [];
-      for (let of = chunksOf(ref); chunks.length < of; ) {
+      for (let of = chunksOf(ref); chunks.length < of;) {
         const count = Math.min(chunksAtOnce, of - chunks.length);
         const documents = Array.from({ length: count }, (_, index) =>
           documentOf(ref, chunks.length + index),

@@ -88,7 +88,7 @@ export function shareListeners<T>(
   /** Skips from one occupied scope to the next, so a backlog costs one read. */
   const check = async () => {
     const found = new Map<string, T>();
-    for (let left = scopes(); left[0] !== undefined && watchers.size > 0; ) {
+    for (let left = scopes(); left[0] !== undefined && watchers.size > 0;) {
       const query = index.between(left[0], left.at(-1) ?? left[0]).limit(1);
       const [document] = (await asked(() => runQuery(query))).docs;
       if (!document) break;

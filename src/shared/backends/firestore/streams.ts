@@ -341,7 +341,7 @@ export function firestoreStreamStore(
       const page = due.limit(limit).select(...pendingFields);
       const readable: PendingEntry[] = [];
       let later: PendingEntry | undefined;
-      for (let query = page; readable.length < limit; ) {
+      for (let query = page; readable.length < limit;) {
         const { entries, last } = await found('', query);
         readable.push(
           ...entries.filter((pending) => isReadable(pending.entry) && accepts(pending)),

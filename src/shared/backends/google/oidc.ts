@@ -1,4 +1,4 @@
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import type { OAuth2Client } from 'google-auth-library';
 import { textOf } from '../../core/errors.ts';
 import { loadClient } from '../packages.ts';
@@ -60,9 +60,9 @@ export function oidcVerifier({
 async function certificatesOf(url: string): Promise<Record<string, string>> {
   const response = await fetch(url);
   const { keys } = (await response.json()) as {
-    readonly keys: readonly (JsonWebKey & { readonly kid: string })[];
+    readonly keys: readonly (webcrypto.JsonWebKey & { readonly kid: string })[];
   };
-  const pemOf = (key: JsonWebKey) =>
+  const pemOf = (key: webcrypto.JsonWebKey) =>
     String(createPublicKey({ key, format: 'jwk' }).export({ type: 'spki', format: 'pem' }));
   return Object.fromEntries(keys.map((key) => [key.kid, pemOf(key)]));
 }

@@ -139,7 +139,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   };
 
   async function* dueHeads(consumer: string, nowMs: number, after: string, until?: string) {
-    for (let last = after; ; ) {
+    for (let last = after; ;) {
       const page = await heads(consumer, last);
       for (const head of page) {
         if (until !== undefined && Buffer.compare(Buffer.from(head.stream), Buffer.from(until)) > 0)

@@ -132,7 +132,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async *dueStreams(nowMs, after, fromMs) {
       if (fromMs !== undefined && after === undefined)
         return yield* await recentStreams(fromMs, nowMs);
-      for (let last = after; ; ) {
+      for (let last = after; ;) {
         const behind = last === undefined ? raw("stream >= ''") : sql`stream > ${storedName(last)}`;
         const rows = await run(sql`SELECT stream FROM ${outbox.name}
           WHERE ${behind} AND due_at <= ${instant(nowMs)} ORDER BY stream, due_at LIMIT ${duePage}`);
@@ -162,7 +162,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
       const readable: PendingEntry[] = [];
       let later: PendingEntry | undefined;
       const from = fromMs === undefined ? always : sql`t.due_at >= ${instant(fromMs)}`;
-      for (let behind = from; readable.length < limit; ) {
+      for (let behind = from; readable.length < limit;) {
         const due = sql`t.stream = '' AND t.due_at <= ${instant(nowMs)} AND ${behind}`;
         const page = (await outbox.select(sql`${due} ORDER BY t.due_at, t.id LIMIT ${limit}`)).map(
           pendingOf,

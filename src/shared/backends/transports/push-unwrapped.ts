@@ -5,11 +5,7 @@ export type PushHeaders = Readonly<Record<string, string | readonly string[] | u
 
 /** The metadata headers of an unwrapped push (`docs/internals/facts.md` A.9). */
 type Metadata =
-  | 'message-id'
-  | 'publish-time'
-  | 'subscription-name'
-  | 'ordering-key'
-  | 'delivery-attempt';
+  'message-id' | 'publish-time' | 'subscription-name' | 'ordering-key' | 'delivery-attempt';
 
 const metadataOf = (headers: PushHeaders, name: Metadata): string | undefined => {
   const value = headers[`x-goog-pubsub-${name}`];

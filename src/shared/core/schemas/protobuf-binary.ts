@@ -21,7 +21,7 @@ export function checkBinary(type: protobuf.Type, data: Uint8Array): void {
  */
 function readFields(fields: Readonly<Record<number, FieldShape>>, data: Uint8Array): Set<number> {
   const present = new Set<number>();
-  for (const reader = protobuf.Reader.create(data); reader.pos < reader.len; ) {
+  for (const reader = protobuf.Reader.create(data); reader.pos < reader.len;) {
     const tag = reader.uint32();
     const [id, wireType] = [tag >>> 3, tag & 7];
     if (id === 0) throw new Error('a field has the number 0');
@@ -55,7 +55,7 @@ function checkSized(field: FieldShape, bytes: Uint8Array): void {
   // Only proto3 requires UTF-8.
   else if (type === 'string' && !isUtf8(bytes)) throw new Uncertain(`field ${name} is not UTF-8`);
   else if (repeated && wireOf(field) !== wire.sized) {
-    for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len; )
+    for (const packed = protobuf.Reader.create(bytes); packed.pos < packed.len;)
       packed.skipType(wireOf(field));
   }
 }

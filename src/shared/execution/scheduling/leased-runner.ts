@@ -146,7 +146,7 @@ export function createLeasedRunner(records: LeasedRecords, { inRequest, timers, 
   ) => {
     const hasTime = requestTimeLimit(clock);
     let turnEndsAtMs = clock.monotonicMs() + turnMs;
-    for (let id: string | undefined = first; id !== undefined; ) {
+    for (let id: string | undefined = first; id !== undefined;) {
       if (clock.monotonicMs() >= turnEndsAtMs && scope.slotSharing?.isWanted()) {
         if (!(await scope.slotSharing.yield())) return records.handOver(id);
         turnEndsAtMs = clock.monotonicMs() + turnMs;

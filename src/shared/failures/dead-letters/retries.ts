@@ -111,7 +111,7 @@ export function deadLetterRetries(parts: DeadLetterRetryParts): LeasedRecords {
 
 async function claim(parts: RunParts, id: string): Promise<Claimed> {
   const { system, leaseMs, order, isNext } = parts;
-  for (let current = await settledGet(parts, id); current; ) {
+  for (let current = await settledGet(parts, id); current;) {
     refuseUnreadable(current.record, `the dead letter ${id}`);
     const record = decideStart(current, system.randomId(), leaseMs, Math.ceil(current.nowMs));
     if (!record || (!isNext && current.record.dueAtMs > current.nowMs)) return false;
@@ -297,7 +297,7 @@ async function freeKey(
   const id = dedupIdOf(record);
   const { reason, detail } = record;
   const letter = { reason, ...evidenceOf(reason, detail) };
-  for (let current = await settledGet(keyParts, id); ; ) {
+  for (let current = await settledGet(keyParts, id); ;) {
     if (current && isPostponedSuspect(current.record)) return undefined;
     const runId = parts.system.randomId();
     const decision = decideRerun(current, letter, { runId, as: 'accept-new' });

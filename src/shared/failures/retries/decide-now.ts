@@ -37,8 +37,7 @@ export type RetryNowRefusal = {
  * that may take longer.
  */
 export type RetryNowResult =
-  | { readonly outcome: 'requested'; readonly text: string }
-  | RetryNowRefusal;
+  { readonly outcome: 'requested'; readonly text: string } | RetryNowRefusal;
 
 const texts: Readonly<Record<RetryNowRefusal['reason'], string>> = {
   unknown: 'This consumer has no record of the key.',

@@ -87,7 +87,7 @@ export async function recordWait(
   place?: QueuePosition,
 ): Promise<Recorded> {
   const { id, record: asked, earlier } = await recordOnce(parts, message, verdict, place);
-  for (let current = earlier; current; ) {
+  for (let current = earlier; current;) {
     if (asked.replayMs && current.record.replayMs !== asked.replayMs && !isLeased(current)) {
       refuseUnreadable(current.record, `the retry ${id}`);
       // A queued record starts as soon as it is first and its own wait is over.
@@ -182,7 +182,7 @@ export async function recordCopy(parts: WaitParts, message: Message): Promise<vo
     agedFromMs: nowMs,
     isCopy: true,
   };
-  for (let expected: Version | 'absent' = 'absent'; ; ) {
+  for (let expected: Version | 'absent' = 'absent'; ;) {
     const put: ConditionalWriteResult<RetryRecord> = await settledPut(
       parts,
       id,
@@ -199,7 +199,7 @@ export async function recordCopy(parts: WaitParts, message: Message): Promise<vo
 export async function recordTimer(parts: WaitParts, stream: string, wait: Wait): Promise<Recorded> {
   const id = timerIdOf(parts.owner, stream);
   const timer = { ...fresh(parts, Math.ceil(endOfWait(wait, parts.store.nowMs()))), stream };
-  for (let current: Stored<RetryRecord> | undefined; ; ) {
+  for (let current: Stored<RetryRecord> | undefined; ;) {
     if (current) refuseUnreadable(current.record, `the timer of stream ${stream}`);
     // A timer that fires early is set again. A claimed timer is about to be deleted, so it is
     // always replaced.

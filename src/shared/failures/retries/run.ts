@@ -82,7 +82,7 @@ export function storedRetries(given: WaitParts & RetryHandlers): LeasedRecords {
  */
 async function claim(parts: RunParts, id: string): Promise<Claimed> {
   const { store, system, leaseMs } = parts;
-  for (let current = await settledGet(parts, id); current; ) {
+  for (let current = await settledGet(parts, id); current;) {
     const { record, version, nowMs } = current;
     refuseUnreadable(record, `the retry ${id}`);
     const isDue = record.dueAtMs <= nowMs;

@@ -41,7 +41,7 @@ function fillLine({ layer, group, start, onComplete }: LineParts): Line['close']
     layer.peers.exist() ? layer.clock.after(firstPollMs * (misses + 1), () => wake()) : undefined;
   const fill = async () => {
     let earlier: Promise<unknown> = Promise.resolve();
-    for (let count = 0, misses = 0; count === 0 || (isOpen && count < group.size); ) {
+    for (let count = 0, misses = 0; count === 0 || (isOpen && count < group.size);) {
       const arrival = Promise.withResolvers<void>();
       wake = arrival.resolve;
       const item = await group.item(count);

@@ -46,10 +46,7 @@ export type Move = {
 export type Passed = Ack & { readonly letter?: DeadLetter | undefined };
 
 export type TurnDecision =
-  | (Process & { readonly cursor: Cursor; readonly isRewound: boolean })
-  | Passed
-  | StreamWait
-  | Move;
+  (Process & { readonly cursor: Cursor; readonly isRewound: boolean }) | Passed | StreamWait | Move;
 
 export const moveAside: Move = { kind: 'move', reason: 'restore' };
 

@@ -25,7 +25,7 @@ export async function reopenKey(
   if (!work) return false;
   const { consumer } = rules;
   const id = dedupIdOf({ consumer, key: await readKeyOf(records, consumer, message, work.key) });
-  for (let current = await settledGet(records, id); current; ) {
+  for (let current = await settledGet(records, id); current;) {
     const write = reopenedForReplay(current, work, replay, records.system.randomId());
     if (!write) return reopeningOf(current.record)?.atMs === replay.atMs;
     const put = await settledPut(records, id, write, current.version, write.ttlMs);

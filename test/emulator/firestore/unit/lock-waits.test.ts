@@ -49,7 +49,7 @@ test('concurrent transfers never deadlock or lose updates, and the oldest is nev
     const age = begun++;
     open.add(age);
     let transaction: Buffer = Buffer.alloc(0);
-    for (let isDone = false; !isDone; ) {
+    for (let isDone = false; !isDone;) {
       const hasOlder = Math.min(...open) < age;
       transaction = database.begin({ readWrite: { retryTransaction: transaction } });
       try {

@@ -1,5 +1,5 @@
 import { deserialize, serialize } from 'node:v8';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createFaults } from '../../../../src/emulator/core/faults.ts';
 import type { Journal } from '../../../../src/emulator/core/journal.ts';
@@ -195,7 +195,7 @@ function checkOrder(backlog: Backlog): void {
 
 describe('Pub/Sub backlog', () => {
   test('random operations keep counts and key order correct, and every unacked message deliverable', async () => {
-    const property = fc.asyncProperty(modes, steps, async (mode, script) => {
+    const property = fc.property(modes, steps, async (mode, script) => {
       const { run, pull, backlog, out } = world(mode);
       for (const step of script) {
         await run(step);
@@ -227,7 +227,7 @@ describe('Pub/Sub backlog', () => {
   });
 
   test('with exactly-once delivery, random operations never redeliver an acked message', async () => {
-    const property = fc.asyncProperty(modes, steps, async (mode, script) => {
+    const property = fc.property(modes, steps, async (mode, script) => {
       const { run, pull, backlog } = world({ ...mode, exactlyOnce: true });
       const done = new Set<string>();
       for (const step of script) {

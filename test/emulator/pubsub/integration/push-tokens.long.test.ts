@@ -1,4 +1,4 @@
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { OAuth2Client } from 'google-auth-library';
 import { afterAll, afterEach, beforeEach, describe, expect, test } from 'vitest';
 import { startEmulator } from '../../../../src/emulator/server.ts';
@@ -52,7 +52,7 @@ async function verified(authorization: string | undefined, audience: string) {
   const answer = await fetch(`http://${target.address}/oauth2/v3/certs`);
   const { keys } = (await answer.json()) as { readonly keys: readonly object[] };
   const keyOf = (key: object) =>
-    createPublicKey({ key: key as JsonWebKey, format: 'jwk' }).export({
+    createPublicKey({ key: key as webcrypto.JsonWebKey, format: 'jwk' }).export({
       type: 'spki',
       format: 'pem',
     });

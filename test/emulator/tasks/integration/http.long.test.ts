@@ -1,4 +1,4 @@
-import { createPublicKey, type JsonWebKey, verify } from 'node:crypto';
+import { createPublicKey, verify, type webcrypto } from 'node:crypto';
 import { afterAll, describe, expect, test } from 'vitest';
 import {
   codeOf,
@@ -79,7 +79,7 @@ describe('Cloud Tasks, HTTP requests', () => {
     });
     const [key] = (await identity.jwks()).keys;
     await drained(queue);
-    const publicKey = createPublicKey({ key: { ...key } as JsonWebKey, format: 'jwk' });
+    const publicKey = createPublicKey({ key: { ...key } as webcrypto.JsonWebKey, format: 'jwk' });
     const claimsOf = (path: string) => {
       const [, header = '', claims = '', signature = ''] =
         /^Bearer (.+)\.(.+)\.(.+)$/.exec(String(headersOf(path).authorization)) ?? [];

@@ -1,8 +1,12 @@
-import { createPublicKey, type JsonWebKey } from 'node:crypto';
+import { createPublicKey, type webcrypto } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, rm } from 'node:fs/promises';
 import http from 'node:http';
-import http2, { type IncomingHttpHeaders, type ServerHttp2Session } from 'node:http2';
+import http2, {
+  type IncomingHttpHeaders,
+  type ServerHttp2Session,
+  type ServerHttp2Stream,
+} from 'node:http2';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -158,7 +162,7 @@ export async function startCloudFront(
   grpc.on('session', (session) =>
     sessions.add(session.on('error', ignore).once('close', () => sessions.delete(session))),
   );
-  grpc.on('stream', (stream, headers) => {
+  grpc.on('stream', (stream: ServerHttp2Stream, headers) => {
     stream.on('error', ignore);
     if (stream.closed || stream.destroyed) return;
     const outcome = admit('grpc', headers[':authority'], headers[':path'], headers);
@@ -252,7 +256,7 @@ export async function startCloudFront(
 
 const asPem = ({ keys }: { readonly keys: readonly object[] }) =>
   Object.fromEntries(
-    (keys as readonly JsonWebKey[]).map((key) => [
+    (keys as readonly (webcrypto.JsonWebKey & { kid: string })[]).map((key) => [
       key.kid,
       createPublicKey({ key, format: 'jwk' }).export({ type: 'spki', format: 'pem' }),
     ]),

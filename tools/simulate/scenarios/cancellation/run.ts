@@ -66,7 +66,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));
 
   await time.runUntil(startMs + plan.troubledMs);
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs;) {
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }

@@ -124,7 +124,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ...[...plan.items, ...plan.setup.acts].map(({ atMs }) => atMs),
   );
   const endMs = plannedMs + longestMinutes * minute;
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < endMs; ) {
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < endMs;) {
     await time.runUntil(time.nowMs() + minute);
     if (blockedIn(world) > 0) seen.blockedAtMs.push(sinceMs());
     tickIfNeeded(world);

@@ -145,7 +145,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const plannedMs = Math.max(plan.troubledMs, advisedFromMs);
   let findings: readonly Finding[] = [];
   let lookedAtEvents = 0;
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < plannedMs + longestMinutes * minute; ) {
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < plannedMs + longestMinutes * minute;) {
     await time.runUntil(time.nowMs() + minute);
     tick(world);
     if (eventsIn(seen) > lookedAtEvents) await look(world, observer);

@@ -92,7 +92,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   void startOnCall(world);
 
   await time.runUntil(startMs + plan.troubledMs);
-  for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs; ) {
+  for (let quiet = 0; quiet < quietMinutes && sinceMs() < longestMs;) {
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }

@@ -53,8 +53,7 @@ export type PostgresAttempt<Client> = Pick<TransactionScope, 'run'> &
 
 /** `state` is the SQLSTATE of the commit, or of the statement that failed last. */
 export type AttemptResult<T> =
-  | { readonly result: T }
-  | { readonly error: unknown; readonly state: string | undefined };
+  { readonly result: T } | { readonly error: unknown; readonly state: string | undefined };
 
 /** A hook that hangs must not keep a committed message from being acked. */
 const ormHooksWaitMs = 5_000;
