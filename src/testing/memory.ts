@@ -38,11 +38,8 @@ export function memoryRecordStore<R extends Revised>(clock: Pick<Clock, 'nowMs'>
 const versions = new WeakMap<Parked, Version>();
 let versionsGiven = 0;
 /** A parked message's version, by object identity: each write stores a new object. */
-const versionOf = (parked: Parked): Version => {
-  const version = versions.get(parked) ?? String(++versionsGiven);
-  versions.set(parked, version);
-  return version;
-};
+const versionOf = (parked: Parked): Version =>
+  versions.getOrInsertComputed(parked, () => String(++versionsGiven));
 
 /** An in-memory store of cursors and parked messages for tests. */
 export function memoryFifoStore(

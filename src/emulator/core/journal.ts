@@ -51,8 +51,7 @@ export function sqliteJournal(folder: string): Journal {
   let saving: Promise<void> | undefined;
 
   const record = (kind: string, key: string, value: unknown) => {
-    const changes = pending.get(kind) ?? new Map<string, unknown>();
-    pending.set(kind, changes.set(key, value));
+    pending.getOrInsertComputed(kind, () => new Map()).set(key, value);
     // Changes that no call waits for, such as a finished task, are written too. Callers of
     // `saved()` get any failure.
     save().catch(() => {});

@@ -64,8 +64,7 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
   const applyOne = ({ name, before, after }: Change) => {
     if (before === after) return;
     const path = parentOf(name);
-    const collection = collections.get(path) ?? emptyCollection();
-    collections.set(path, collection);
+    const collection = collections.getOrInsertComputed(path, emptyCollection);
     if (after) collection.documents.set(name, after);
     else collection.documents.delete(name);
     collection.index.replace(before, after);
@@ -97,8 +96,9 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       const name = JSON.stringify(
         plan.orders.map(({ fieldPath, descending }) => [fieldPath, descending]),
       );
-      const order = orders.get(name) ?? createOrderIndex(plan, documents.values());
-      orders.set(name, order);
+      const order = orders.getOrInsertComputed(name, () =>
+        createOrderIndex(plan, documents.values()),
+      );
       const [oldest = ''] = orders.keys();
       if (orders.size > maxOrderIndexes) orders.delete(oldest);
       return order.within(plan.position);

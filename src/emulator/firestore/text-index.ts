@@ -30,8 +30,7 @@ export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>):
   ) => {
     const text = textAt(document, field);
     if (text === undefined) return;
-    const holders = texts.get(text) ?? new Map<string, StoredDocument>();
-    texts.set(text, holders);
+    const holders = texts.getOrInsertComputed(text, () => new Map());
     holders.set(document.name, document);
   };
   const take = (

@@ -89,8 +89,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
     push(item, delayMs = 0) {
       const name = nameOf(item);
       if (name === '') return append(item, delayMs);
-      const key = keys.get(name) ?? orderedKey();
-      keys.set(name, key);
+      const key = keys.getOrInsertComputed(name, orderedKey);
       key.add(item);
       hold(name, key, delayMs);
       updateReadiness(name, key);

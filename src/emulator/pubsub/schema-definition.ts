@@ -60,11 +60,8 @@ export function firstFitting<Schema extends Definition>(
  */
 function createChecks<Parsed>(language: Language<Parsed>) {
   const known = new WeakMap<Definition, Parsed>();
-  const parsed = (schema: Definition) => {
-    const type = known.get(schema) ?? language.parse(schema.definition);
-    known.set(schema, type);
-    return type;
-  };
+  const parsed = (schema: Definition) =>
+    known.getOrInsertComputed(schema, () => language.parse(schema.definition));
   return {
     definition: (schema: Definition) => thrownBy(() => parsed(schema)),
     revision: (before: Definition, next: Definition) =>

@@ -50,8 +50,11 @@ function addedUp(rows: readonly DuplicatesRow[]): readonly DuplicatesHour[] {
     for (const [label, count] of Object.entries(Object(counts))) {
       const [consumer, kind] = [consumerIn(label), label.slice(label.indexOf('~') + 1)];
       if (consumer === undefined || !Number.isSafeInteger(count) || Number(count) <= 0) continue;
-      const hour = hours.get(`${hourAtMs} ${consumer}`) ?? { hourAtMs, consumer, counts: {} };
-      hours.set(`${hourAtMs} ${consumer}`, hour);
+      const hour = hours.getOrInsertComputed(`${hourAtMs} ${consumer}`, () => ({
+        hourAtMs,
+        consumer,
+        counts: {},
+      }));
       hour.counts[kind] = (hour.counts[kind] ?? 0) + Number(count);
     }
   return [...hours.values()];

@@ -4,9 +4,6 @@ import type { Sources } from '../diagnosis/sources.ts';
 /** The scans of one kind for each database, which one view of a page leaves to the next. */
 export function scansByStore<Summary>(): (sources: Sources) => Scans<Summary> {
   const byStore = new WeakMap<object, Scans<Summary>>();
-  return ({ store: { inspect } }) => {
-    const scans = byStore.get(inspect) ?? createScans<Summary>();
-    byStore.set(inspect, scans);
-    return scans;
-  };
+  return ({ store: { inspect } }) =>
+    byStore.getOrInsertComputed(inspect, () => createScans<Summary>());
 }

@@ -108,8 +108,7 @@ export function createWakeUps(
     timers?.at(atMs, nowMs);
     if (!hasQueue) return false;
     if (isNameUsed) return create({ atMs }, context.system.randomId());
-    const creating = created.get(atMs) ?? create({ atMs });
-    created.set(atMs, creating);
+    const creating = created.getOrInsertComputed(atMs, () => create({ atMs }));
     // Protection: a wake-up that could not be created is tried again.
     creating.catch(() => created.delete(atMs));
     return creating;

@@ -127,18 +127,14 @@ function createWrites(isOneTransaction: boolean): WriteRecorder {
 export function createOwnWrites(): ProcessWrites {
   const all = createWrites(false);
   const byTransaction = new WeakMap<object, WriteRecorder>();
-  const of = (transaction: unknown): WriteRecorder => {
-    const writes = byTransaction.get(Object(transaction)) ?? createWrites(true);
-    byTransaction.set(Object(transaction), writes);
-    return writes;
-  };
+  const of = (transaction: unknown): WriteRecorder =>
+    byTransaction.getOrInsertComputed(Object(transaction), () => createWrites(true));
   const both = (transaction: unknown) => [all, of(transaction)];
   const markObservers = new Set<(id: string, dueAtMs: number) => void>();
   const untaken = new WeakMap<object, EntryRef[]>();
   const addEntry = (transaction: unknown, { state, stream, epoch, seq }: Entry, id = '') => {
     if (state !== 'pending') return;
-    const entries = untaken.get(Object(transaction)) ?? [];
-    untaken.set(Object(transaction), entries);
+    const entries = untaken.getOrInsert(Object(transaction), []);
     entries.push(stream === '' ? { id } : { stream, epoch, seq });
   };
   const addNumbered = (transaction: unknown, stream: string, entries: readonly Entry[]) => {

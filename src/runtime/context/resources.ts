@@ -217,9 +217,7 @@ export function createResources(
     checkTopicName(given);
     if (postponed.size > 0) repeatPostponed();
     const name = fullTopicName(given, projectId);
-    const checking = topics.get(name) ?? checkTopic(given, name, onCreated);
-    topics.set(name, checking);
-    return checking;
+    return topics.getOrInsertComputed(name, () => checkTopic(given, name, onCreated));
   };
 
   const warnOfNoSubscription = (given: string): void => {

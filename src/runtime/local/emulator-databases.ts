@@ -10,7 +10,5 @@ const byEmulator = new WeakMap<object, Map<string, Database<unknown> | undefined
 export function databasesOf({
   tasks,
 }: Pick<EmbeddedEmulator, 'tasks'>): Map<string, Database<unknown> | undefined> {
-  const databases = byEmulator.get(tasks) ?? new Map<string, Database<unknown> | undefined>();
-  byEmulator.set(tasks, databases);
-  return databases;
+  return byEmulator.getOrInsertComputed(tasks, () => new Map());
 }

@@ -115,8 +115,10 @@ export function createSchemaCheck({
   return async (group: readonly Unnumbered[]): Promise<ReadonlyMap<Unnumbered, ToolkitError>> => {
     const topic = group[0]?.topic;
     if (topic === undefined || !resources.hasSchema(topic)) return new Map();
-    const state = states.get(topic) ?? { pausedUntilMs: 0, minute: { endMs: 0, reads: 0 } };
-    states.set(topic, state);
+    const state = states.getOrInsertComputed(topic, () => ({
+      pausedUntilMs: 0,
+      minute: { endMs: 0, reads: 0 },
+    }));
     if (clock.monotonicMs() < state.pausedUntilMs) return new Map();
     const old = state.faultOf;
     const refusals = refusalsBy(await (old ?? readInto(state, topic)), group);

@@ -29,9 +29,7 @@ export function createCallers({ config, log }: Pick<RuntimeContext, 'config' | '
 
   const verifierOf = ({ audience, account }: CallerToken) => {
     const key = `${account} ${audience}`;
-    const verify = verifiers.get(key) ?? oidcVerifier({ audience, account, certsUrl });
-    verifiers.set(key, verify);
-    return verify;
+    return verifiers.getOrInsertComputed(key, () => oidcVerifier({ audience, account, certsUrl }));
   };
   const { release } = config.delays;
   if ('url' in release) verifierOf({ audience: release.url, account: release.account });

@@ -132,8 +132,6 @@ function topicsOf({
       againAtMs.set(subscription, Number.POSITIVE_INFINITY);
       known.delete(subscription);
     }
-    const topic = known.get(subscription) ?? read(subscription);
-    known.set(subscription, topic);
-    return topic;
+    return known.getOrInsertComputed(subscription, () => read(subscription));
   };
 }

@@ -40,8 +40,7 @@ export function otelMeter(meter?: OtelMeter): Meter {
   };
   return {
     record(name, attributes, value) {
-      const give = instruments.get(name) ?? instrument(name);
-      instruments.set(name, give);
+      const give = instruments.getOrInsertComputed(name, () => instrument(name));
       // The caller's guard handles an instrument that returns a rejected promise.
       return give(attributes, value);
     },

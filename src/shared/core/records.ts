@@ -160,9 +160,7 @@ const recoveries = new WeakMap<object, Recovery>();
 
 /** All callers of a store share one recovery state. */
 function recoveryOf(store: object): Recovery {
-  const known = recoveries.get(store) ?? createRecovery();
-  recoveries.set(store, known);
-  return known;
+  return recoveries.getOrInsertComputed(store, createRecovery);
 }
 
 /**

@@ -18,8 +18,7 @@ export function warnOnce(
   fields: object = {},
 ): void {
   const output = typeof log?.warn === 'function' ? guardedLog(log as Log) : nodeWarnings;
-  const warned = warnedByLog.get(output) ?? new Set();
-  warnedByLog.set(output, warned);
+  const warned = warnedByLog.getOrInsertComputed(output, () => new Set());
   if (warned.has(text) || warned.size >= maxWarnings) return;
   warned.add(text);
   output.warn(fields, text);

@@ -43,8 +43,9 @@ export function notingLongRuns(
     get: store.get,
     put(key, record, expected, keepMs) {
       if (record.state !== 'running') return store.put(key, record, expected, keepMs);
-      const write = sent.get(record) ?? markIfLong(record, clock.nowMs(), processName);
-      sent.set(record, write);
+      const write = sent.getOrInsertComputed(record, () =>
+        markIfLong(record, clock.nowMs(), processName),
+      );
       return store.put(key, write, expected, keepMs);
     },
   };

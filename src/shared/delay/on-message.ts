@@ -285,9 +285,9 @@ export function createDelay(parts: DelayParts): VerdictHandler {
   const running = new Map<string, Promise<Verdict>>();
   return neverThrowing(log, (message) => {
     const id = `${message.subscription} ${message.messageId}`;
-    const verdict = running.get(id) ?? delivered(message).finally(() => running.delete(id));
-    running.set(id, verdict);
-    return verdict;
+    return running.getOrInsertComputed(id, () =>
+      delivered(message).finally(() => running.delete(id)),
+    );
   });
 }
 

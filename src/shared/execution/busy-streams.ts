@@ -104,8 +104,7 @@ const byPool = new WeakMap<Semaphore, BusyStreams>();
 /** The busy streams of all consumers of a pool. */
 export function busyStreamsOf(clock: Clock, pool: Semaphore): BusyStreams {
   const hasWaiters = () => pool.hasWaiters() || ticketsOf(pool).hasWaiters();
-  const streams =
-    byPool.get(pool) ?? createBusyStreams(clock, { capacity: pool.capacity, hasWaiters });
-  byPool.set(pool, streams);
-  return streams;
+  return byPool.getOrInsertComputed(pool, () =>
+    createBusyStreams(clock, { capacity: pool.capacity, hasWaiters }),
+  );
 }

@@ -85,8 +85,7 @@ export function createCallOrder() {
     const { promise, resolve, reject } = Promise.withResolvers<PromiseSettledResult<T>[]>();
     const step: Waiting = { queues: [...new Set(names)], pipeline, reject };
     for (const name of step.queues) {
-      const queue = queues.get(name) ?? { waiting: [], running: 0, pipeline };
-      queues.set(name, queue);
+      const queue = queues.getOrInsertComputed(name, () => ({ waiting: [], running: 0, pipeline }));
       queue.waiting.push(step);
     }
     const failBehind = (error: unknown) => {

@@ -38,8 +38,10 @@ export function sharedPublisher(publisher: Publisher, clock: SharingClock): Publ
     async publish(topic, messages) {
       if (messages.some(({ orderingKey }) => orderingKey))
         return await publisher.publish(topic, messages);
-      const shared = byTopic.get(topic) ?? { publish: sharingFor(topic), pending: 0 };
-      byTopic.set(topic, shared);
+      const shared = byTopic.getOrInsertComputed(topic, () => ({
+        publish: sharingFor(topic),
+        pending: 0,
+      }));
       shared.pending += 1;
       try {
         return await shared.publish(messages);

@@ -46,10 +46,8 @@ const byClient = new WeakMap<Firestore, WeakMap<SharingClock, SharedCalls>>();
 
 /** The same for all stores of one client and clock, so that a call is shared across collections. */
 export function sharedCallsOf(db: Firestore, clock: SharingClock): SharedCalls {
-  const byClock = byClient.get(db) ?? new WeakMap<SharingClock, SharedCalls>();
-  const calls = byClock.get(clock) ?? createSharedCalls(db, clock);
-  byClient.set(db, byClock.set(clock, calls));
-  return calls;
+  const byClock = byClient.getOrInsertComputed(db, () => new WeakMap());
+  return byClock.getOrInsertComputed(clock, () => createSharedCalls(db, clock));
 }
 
 function createSharedCalls(db: Firestore, clock: SharingClock): SharedCalls {

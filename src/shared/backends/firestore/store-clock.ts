@@ -34,10 +34,8 @@ const streamClocks = new WeakMap<object, WeakMap<object, ReturnType<typeof store
 
 /** The clock that stamps a client's streams. Several stores correct it with their reads. */
 export function streamClockOf(db: object, clock: Pick<Clock, 'nowMs'>) {
-  const byClock = streamClocks.get(db) ?? new WeakMap<object, ReturnType<typeof storeClock>>();
-  const shared = byClock.get(clock) ?? storeClock(clock);
-  streamClocks.set(db, byClock.set(clock, shared));
-  return shared;
+  const byClock = streamClocks.getOrInsertComputed(db, () => new WeakMap());
+  return byClock.getOrInsertComputed(clock, () => storeClock(clock));
 }
 
 type Sentinels = { readonly FieldValue?: { serverTimestamp(): unknown } };

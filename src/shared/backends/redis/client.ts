@@ -246,9 +246,7 @@ type Connection = { waiting: number; silentSinceMs: number };
 const connections = new WeakMap<object, Connection>();
 
 function connectionOf(client: object): Connection {
-  const connection = connections.get(client) ?? { waiting: 0, silentSinceMs: 0 };
-  connections.set(client, connection);
-  return connection;
+  return connections.getOrInsertComputed(client, () => ({ waiting: 0, silentSinceMs: 0 }));
 }
 
 async function connectionFor(client: RedisClient, key: string): Promise<Connection | undefined> {

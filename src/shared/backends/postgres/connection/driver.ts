@@ -118,7 +118,5 @@ const slotsByPool = new WeakMap<object, Semaphore>();
  * The permits for handlers' transactions, shared by all connections of the toolkit that use a pool.
  */
 export function handlerSlotsOf(pool: object, count: number): Semaphore {
-  const slots = slotsByPool.get(pool) ?? createSemaphore(count);
-  slotsByPool.set(pool, slots);
-  return slots;
+  return slotsByPool.getOrInsertComputed(pool, () => createSemaphore(count));
 }

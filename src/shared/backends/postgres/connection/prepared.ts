@@ -27,11 +27,8 @@ export function createPreparedStatements(
   let isEnabled = isWanted;
 
   /** Derived from the text, because several stores may share a pool. */
-  const nameOf = (text: string): string => {
-    const name = names.get(text) ?? `ptk_${hash(text).slice(0, 32)}`;
-    names.set(text, name);
-    return name;
-  };
+  const nameOf = (text: string): string =>
+    names.getOrInsertComputed(text, () => `ptk_${hash(text).slice(0, 32)}`);
 
   /**
    * A pooler announces a process id of its own, and may send each transaction to a different

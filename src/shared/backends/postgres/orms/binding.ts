@@ -62,8 +62,7 @@ export function bindOnce<Bound>(
   checkVersion(name, versionFault?.(orm));
   checkValue(name, 'the second argument', orm, instance);
   if (events.isEnded()) throw endedError();
-  const loan = loans.get(events) ?? createLoan(transaction, events);
-  loans.set(events, loan);
+  const loan = loans.getOrInsertComputed(events, () => createLoan(transaction, events));
   if (loan.isPGlite && !supportsPGlite)
     throw invalid(
       `${name} does not work on PGlite: pass a pg pool to postgres(), or use transaction.query`,

@@ -88,8 +88,7 @@ function copyOf(engine: PrismaEngine): PrismaEngine {
  * @throws INVALID_SETTINGS
  */
 export function engineOn(engine: PrismaEngine, target: Target) {
-  const copy = copies.get(engine) ?? copyOf(engine);
-  copies.set(engine, copy);
+  const copy = copies.getOrInsertComputed(engine, () => copyOf(engine));
   return {
     request: (...args: unknown[]) => targets.run(target, () => copy.request(...args)),
     requestBatch: (...args: unknown[]) => targets.run(target, () => copy.requestBatch(...args)),

@@ -24,9 +24,7 @@ const byConnection = new WeakMap<Connection, ReturnType<typeof createSessions>>(
  * transaction, which may be waiting for it.
  */
 export function sessionsOf(db: Connection) {
-  const sessions = byConnection.get(db) ?? createSessions(db);
-  byConnection.set(db, sessions);
-  return sessions;
+  return byConnection.getOrInsertComputed(db, () => createSessions(db));
 }
 
 function createSessions(db: Connection) {
