@@ -23,7 +23,7 @@ const fields =
  * At daylight saving changes, a pattern with `*` or a step in its seconds, minutes or hours follows
  * elapsed time: skipped times do not fire and repeated times fire twice. For other patterns, a
  * skipped time fires after the clock change and a repeated time fires only the first time. There
- * are no occurrences after the year 2999.
+ * are no occurrences after the year 9999.
  */
 export const calendar: Calendar = {
   next(recurrence, afterMs, anchorMs) {
