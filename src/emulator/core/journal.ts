@@ -111,7 +111,7 @@ function open(folder: string): DatabaseSync {
   let database: DatabaseSync | undefined;
   try {
     mkdirSync(folder, { recursive: true });
-    // Node.js 22 prints a warning when SQLite is loaded, so load it only if a data folder is used.
+    // Loaded here, because only a data folder needs SQLite.
     const sqlite = process.getBuiltinModule('node:sqlite');
     database = new sqlite.DatabaseSync(join(folder, 'emulator.sqlite'));
     // Killing the process loses nothing: committed data has already reached the operating system.

@@ -1,5 +1,5 @@
 import { Cron } from 'croner';
-import { standardCron } from '../core/cron.ts';
+import { explicitCron, standardCron } from '../core/cron.ts';
 import { malformed, ToolkitError } from '../core/errors.ts';
 import type { Calendar } from '../core/ports.ts';
 
@@ -76,9 +76,11 @@ function parsed(pattern: unknown, timezone: string): Cron {
   try {
     // `croner` would parse a string with a colon as a date.
     if (String(pattern).includes(':')) throw new TypeError('a pattern has no colon');
+    // The previous release would end such a schedule, because it cannot read the pattern.
+    if (/,lw|lw,/i.test(standard)) throw new TypeError('LW cannot be in a list');
     // With this rule, `30 2,14 * * *` neither loses nor gains a run at a daylight saving change. By
     // default `croner` guarantees that only for patterns with one time per day.
-    return new Cron(standard, { timezone, fixedTimeRule: 'no-wildcard' });
+    return new Cron(explicitCron(standard), { timezone, fixedTimeRule: 'no-wildcard' });
   } catch (error) {
     // The error messages of `croner` count days and months from 0, so they are not shown.
     throw new ToolkitError(

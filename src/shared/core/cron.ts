@@ -31,3 +31,24 @@ export function standardCron(pattern: string): string {
     .join(' ');
   return standard === given.join(' ') ? pattern : standard;
 }
+
+const months = ['jan', 'feb', 'mar', 'apr', 'may', 'jun', 'jul', 'aug', 'sep', 'oct', 'nov', 'dec'];
+const weekdays = ['sun', 'mon', 'tue', 'wed', 'thu', 'fri', 'sat'];
+
+const numberOf = (value: string): number =>
+  weekdays.includes(value) ? weekdays.indexOf(value) : months.indexOf(value) + 1 || Number(value);
+
+/**
+ * Spells out the forms on which cron parsers disagree, so that a stored pattern keeps its meaning:
+ * `SUN-SUN` is the whole week, a list that begins with `*` counts as set, and a range ends at its
+ * last step (`1-60/2` is `1-59/2`).
+ */
+export const explicitCron = (standard: string): string =>
+  standard
+    .toLowerCase()
+    .replaceAll('sun-sun', '0-7')
+    .replace(/(?<=^|[\s+])[*?],/g, '*/1,')
+    .replace(/(\d+|[a-z]{3})-(\d+)\/(\d+)/g, (range, start: string, end, step) => {
+      const beyond = (Number(end) - numberOf(start)) % Number(step);
+      return beyond > 0 ? `${start}-${Number(end) - beyond}/${step}` : range;
+    });
