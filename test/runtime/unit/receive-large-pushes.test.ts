@@ -8,7 +8,7 @@ import { gate } from '../../support/time/manual-system.ts';
  * With this size, two pushes fit within the receiver's limit on bytes in progress, and three do
  * not.
  */
-const padding = Buffer.alloc(11_000_000, 'x');
+const padding = Buffer.alloc(10_600_000, 'x');
 const declared = { 'content-length': String(padding.length + 1_000) };
 const padded = (body: object) => ['{"padding":"', padding, `",${JSON.stringify(body).slice(1)}`];
 

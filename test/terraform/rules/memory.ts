@@ -2,7 +2,7 @@ import { deployedIn } from './deployables.ts';
 import { blockOf, type Rule, textOf } from './world.ts';
 
 /**
- * The memory that a function needs at its limit of 32 MB of push requests in progress. That limit
+ * The memory that a function needs at its limit of 23 MB of push requests in progress. That limit
  * applies regardless of the number of requests.
  */
 const neededMb = 500;

@@ -1,12 +1,12 @@
 import { type ByteTicket, createByteLimiter } from '../../core/byte-limiter.ts';
 import type { Clock } from '../../core/ports.ts';
-import { type BodyAllowance, type BodyRefusal, maxPushBytes } from './bodies.ts';
+import type { BodyAllowance, BodyRefusal } from './bodies.ts';
 
 /**
  * Each push uses several times its size in memory: as bytes, as a string, decoded, and when
- * forwarded.
+ * forwarded. More would leave a function of 512 MB no margin.
  */
-const budgetBytes = 2 * maxPushBytes;
+const budgetBytes = 23_000_000;
 
 /** An upload that takes longer than this is ended if other requests wait for its memory. */
 const uploadMs = 10_000;
