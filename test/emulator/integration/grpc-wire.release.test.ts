@@ -243,7 +243,7 @@ describe('a gRPC answer', () => {
     const { One, roundTrip } = await start();
     const logged = vi.spyOn(console, 'error').mockImplementation(() => {});
     onTestFinished(() => logged.mockRestore());
-    One.mockImplementation((_, answer) => answer(null, { text: 7 }));
+    One.mockImplementation((_, answer) => answer(null, { counts: [null] }));
     expect(await roundTrip()).toMatchObject({
       code: 'INTERNAL',
       details: expect.stringContaining('emulator defect'),

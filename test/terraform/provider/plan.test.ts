@@ -131,7 +131,7 @@ describe('an existing resource', () => {
     [
       'google_app_engine_standard_app_version',
       { service: 's', version_id: 'live', runtime: 'nodejs24' },
-      { env_variables: { A: 'b' } },
+      { env_variables: { A: 'b' }, runtime: 'nodejs26' },
       [],
     ],
   ] as readonly (readonly [string, Values, Values, readonly string[]])[])(

@@ -35,7 +35,7 @@ const replacing: Readonly<Record<string, readonly string[]>> = {
     'zone_distribution_config',
   ],
   google_app_engine_application: ['location_id'],
-  google_app_engine_standard_app_version: ['service', 'version_id', 'runtime'],
+  google_app_engine_standard_app_version: ['service', 'version_id'],
   google_storage_bucket_object: ['bucket', 'source', 'content', 'content_type', 'storage_class'],
   google_service_account: ['account_id'],
   google_project_service: ['service'],
