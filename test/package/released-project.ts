@@ -21,6 +21,7 @@ const releasedPaths = [
 ];
 
 const leftovers = 'test/support/databases/leftovers.ts';
+const tracingTest = 'test/examples/handlers.release.test.ts';
 
 /**
  * A project with the current package installed, and with the previous release's examples and the
@@ -43,6 +44,14 @@ export function releasedProject() {
     'test/package/installed.ts',
     `export { installed } from ${JSON.stringify(join(import.meta.dirname, 'installed.ts'))};
     export { root } from './archive.ts';`,
+  );
+  // This test uses version 2 of OpenTelemetry's SDK, and version 3 is installed.
+  write(
+    tracingTest,
+    readFileSync(join(folder, tracingTest), 'utf8')
+      .replace('sdk-trace-base', 'sdk-trace')
+      .replaceAll('BasicTracerProvider', 'TracerProvider')
+      .replace('SimpleSpanProcessor(exporter)', 'SimpleSpanProcessor({ exporter })'),
   );
   // The package has the deployables only as archives.
   symlinkSync(join(root, 'dist'), join(folder, 'dist'));
