@@ -43,8 +43,6 @@ test("the guide's steps set up an empty project with the documented roles, and T
     METADATA_SERVER_DETECTION: 'assume-present',
   };
   const { run, attempt, save } = await openTerminal(service, { env, standIns });
-  // Links the current Node binary, in place of the npm package `node` that the quickstart installs.
-  await run('ln -s "$1" node_modules/.bin/node', process.execPath);
   await save(
     'quickstart.mjs',
     quickstart.block('js').replace(/connect\(.*\)/, steps.inline('connect(')),

@@ -40,13 +40,14 @@ const numberOf = (value: string): number =>
 
 /**
  * Spells out the forms on which cron parsers disagree, so that a stored pattern keeps its meaning:
- * `SUN-SUN` is the whole week, a list that begins with `*` counts as set, and a range ends at its
- * last step (`1-60/2` is `1-59/2`).
+ * `SUN-SUN` is the whole week, a list that begins with `*` counts as set unless it only adds `L`,
+ * and a range ends at its last step (`1-60/2` is `1-59/2`).
  */
 export const explicitCron = (standard: string): string =>
   standard
     .toLowerCase()
     .replaceAll('sun-sun', '0-7')
+    .replace(/(?<=\s)(l,)*[*?](,l)*(?=\s+\S)/g, '*')
     .replace(/(?<=^|[\s+])[*?],/g, '*/1,')
     .replace(/(\d+|[a-z]{3})-(\d+)\/(\d+)/g, (range, start: string, end, step) => {
       const beyond = (Number(end) - numberOf(start)) % Number(step);

@@ -229,6 +229,20 @@ describe.each(machines)(
         '2026-01-01T00:00:00Z',
         ['2026-01-01T09:00:00Z'],
       ],
+      [
+        'the days * and L',
+        '0 9 *,L * MON',
+        'UTC',
+        '2026-01-01T00:00:00Z',
+        ['2026-01-05T09:00:00Z'],
+      ],
+      [
+        'the days L and *',
+        '0 9 L,* * MON',
+        'UTC',
+        '2026-01-01T00:00:00Z',
+        ['2026-01-05T09:00:00Z'],
+      ],
       ['30 February', '0 0 30 2 *', 'Europe/Berlin', '2026-01-01T00:00:00Z', ['none']],
       [
         '30 February by the second',
