@@ -138,7 +138,7 @@ export function topicCallOf<Transaction>(
             publishShape,
             { ...connectOptionHints, ...delayHints },
           );
-          const transaction = transactionIn({ transaction: within as Transaction | undefined });
+          const transaction = transactionIn<Transaction>({ transaction: within });
           const shared = ['key', 'id'].find((option) => option in head);
           if (shared && isList && values.length > 1)
             throw invalid(
