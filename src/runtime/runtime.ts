@@ -1,6 +1,7 @@
 import { pullOptions } from '../shared/backends/transports/pull.ts';
 import { closedConnection, failOwnCall } from '../shared/core/errors.ts';
 import { shortName } from '../shared/core/names.ts';
+import { refuseInsideTransaction } from '../shared/core/open-transaction.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { createTimerGroup } from '../shared/core/time.ts';
 import type { DelayRecord } from '../shared/delay/ledger.ts';
@@ -43,11 +44,14 @@ export interface Runtime<Transaction = unknown>
     Lifecycle {}
 
 interface Publishing<Transaction> {
-  /** Publishes messages, or writes them in a transaction. They are copied before the call returns. */
+  /**
+   * Publishes messages, or writes them in a transaction. They are copied before the call returns.
+   * @param transaction `false` publishes at once, even inside a transaction
+   */
   publish(
     topic: string,
     messages: readonly Outgoing[] | Promise<readonly Outgoing[]>,
-    transaction: Transaction | undefined,
+    transaction: Transaction | false | undefined,
   ): Promise<Published[]>;
   /** Runs a transaction and then finishes what it published. `work` may call `flush`. */
   transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T>;
@@ -324,12 +328,13 @@ export function createRuntime<Transaction>(
     startBackground: background.start,
     runBackground: background.run,
     isReady: createReadiness(probes, system.clock, log),
-    publish: (...call) =>
-      whileOpen(() => {
+    publish: (topic, messages, transaction) =>
+      whileOpen(async () => {
+        if (transaction === undefined) refuseInsideTransaction('publish');
         registration.publishes();
-        return call[2] || platform.mayLoseCpu() !== 'certain'
-          ? publishing.publish(...call)
-          : publishInRequest(...call);
+        return transaction || platform.mayLoseCpu() !== 'certain'
+          ? publishing.publish(topic, messages, transaction || undefined)
+          : publishInRequest(topic, messages, undefined);
       }),
     cancelWithin: publishing.cancelWithin,
     // Not a call in flight, because `flush` would wait for it.

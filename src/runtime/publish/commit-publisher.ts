@@ -1,5 +1,6 @@
 import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
+import { insideTransaction } from '../../shared/core/open-transaction.ts';
 import { waitAtMost, withTimeout } from '../../shared/core/time.ts';
 import type { RuntimeRelay } from '../../shared/outbox/relay.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -81,7 +82,7 @@ export function createCommitPublisher<Transaction>(
     const attempt = async (transaction: Transaction) => {
       handled.add(Object(transaction));
       writes = ownWrites.of(transaction);
-      const result = await work(transaction);
+      const result = await insideTransaction(() => work(transaction));
       // Before the commit: no redelivery follows if the process dies directly after it.
       // Protection: a transaction schedules a wake-up before it commits.
       if (!writes.isEmpty()) await check();

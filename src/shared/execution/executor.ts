@@ -11,6 +11,7 @@ import {
 } from '../core/delivery.ts';
 import { failureOf, invalid, isStoreFault, withExternalCause } from '../core/errors.ts';
 import { logIdsOf, type Message, positionOf } from '../core/message.ts';
+import { insideTransaction, outsideTransaction } from '../core/open-transaction.ts';
 import { abandonedTransactions } from '../core/rolled-back.ts';
 import { untilClose } from '../core/time.ts';
 import { longestWaitMs } from '../core/wait.ts';
@@ -30,7 +31,7 @@ import {
 } from './decide.ts';
 import type { Next } from './decide-retry.ts';
 import { createFenceWatch } from './fence-watch.ts';
-import { callThrough, type FailedCall, type HandlerCall, type Middleware } from './hooks.ts';
+import { callThrough, type FailedCall, type Middleware } from './hooks.ts';
 import type { Hold, Job, Outcome, Phase } from './job.ts';
 import type { Semaphore } from './semaphore.ts';
 import { createSends, type Sender } from './sends.ts';
@@ -254,6 +255,10 @@ export function createExecutor(
     /** The handler of a batch may sort or empty its array. */
     const passed = [...messages];
     let perMessage: Result[] | undefined;
+    const resultsIn = async (returned: unknown) =>
+      Array.isArray(returned)
+        ? matchVerdicts(await Promise.allSettled(returned), messages, passed)
+        : undefined;
 
     const result = await withDeadline(jobs, permit, async (signal) => {
       const context: Context = Object.assign(
@@ -266,21 +271,26 @@ export function createExecutor(
       const { fence } = first.context;
       if (fence !== undefined && !isBatched) fences.give(context, fence);
       const handle = () => handler((isBatched ? passed : first.input) as never, context as never);
-      const described = (): HandlerCall => ({
-        subscription,
-        messages: [...messages],
-        attempt,
-        signal: context.signal,
-      });
-      const wrapped =
-        middleware.length > 0 ? () => callThrough(middleware, described(), handle) : handle;
-      const returned = await (options.track ? options.track(jobs, wrapped) : wrapped());
-      if (isBatched && Array.isArray(returned))
-        perMessage = matchVerdicts(await Promise.allSettled(returned), messages, passed);
-      // The error of a send must not replace the handler's own failure or verdict.
+      let handled: Promise<unknown> | undefined;
+      const throughMiddleware = () =>
+        callThrough(
+          middleware,
+          { subscription, messages: [...messages], attempt, signal: context.signal },
+          () => (handled = Promise.try(handle)),
+        );
+      const wrapped = middleware.length > 0 ? throughMiddleware : handle;
+      const scoped = sends ? () => insideTransaction(wrapped) : wrapped;
+      let returned = await (options.track ? options.track(jobs, scoped) : scoped());
+      if (isBatched) perMessage = await resultsIn(returned);
       const isDone = (one: Result) => classify(one, first, rules).kind === 'done';
-      if (sends?.hasUnawaited() && (perMessage ?? [fulfilled(returned)]).every(isDone))
-        await sends.unawaited();
+      const commits = () => (perMessage ?? [fulfilled(returned)]).every(isDone);
+      // A middleware's ack must not commit the writes of a handler that did not succeed.
+      if (sends && handled && commits()) {
+        returned = await handled;
+        if (isBatched) perMessage = await resultsIn(returned);
+      }
+      // The error of a send must not replace the handler's own failure or verdict.
+      if (sends?.hasUnawaited() && commits()) await sends.unawaited();
       return returned;
     });
 
@@ -465,7 +475,9 @@ class TimeoutError extends Error {
 /** The highest concurrency, which is all that the health check compares them with. */
 const maxAbandoned = 10_000;
 
-export const captureScope = (): AsyncResource => new AsyncResource('pubsub-toolkit');
+/** The caller's async context, without its transaction, which is not that of any later handler. */
+export const captureScope = (): AsyncResource =>
+  outsideTransaction(() => new AsyncResource('pubsub-toolkit'));
 
 export const holdsOf = (jobs: Jobs): readonly Hold[] =>
   jobs.length === 1 ? jobs[0].holds : jobs.flatMap(({ holds }) => holds);

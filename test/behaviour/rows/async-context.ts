@@ -1,7 +1,7 @@
 import { expect } from 'vitest';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { caller } from '../load-balancer.ts';
-import { abc, fail, type Row, second, threeAttempts } from '../row.ts';
+import { abc, deadAfter, fail, type Row, second, threeAttempts } from '../row.ts';
 
 export const contextRows: readonly Row[] = [
   {
@@ -29,6 +29,49 @@ export const contextRows: readonly Row[] = [
       });
       const first = cell.transport === 'push' && !cell.batch ? 'request a' : 'subscriber';
       expect(seen).toEqual([first, 'subscriber', 'subscriber']);
+    },
+  },
+  {
+    title: 'only a handler with a transaction must pass it to publish, and its hooks need not',
+    async run({ start, publish, expectResult, cell, ptk, subscription }) {
+      const [topic] = await ptk.pubsub.createTopic(`${subscription}-events`);
+      await topic.createSubscription(`${subscription}-events`);
+      const results: Record<string, string> = {};
+      const tryPublish = async (from: string, how?: { transaction: false }) => {
+        results[from] = await ptk.publish(topic.name, { text: from }, how).then(
+          () => 'published',
+          (error) => error.code,
+        );
+      };
+      // The subscription must not inherit the transaction that it is started in.
+      const [started, ended] = [Promise.withResolvers(), Promise.withResolvers()];
+      const opening = ptk.transaction(async () => {
+        const handle = async () => {
+          await tryPublish('handler');
+          await tryPublish('optedOut', { transaction: false });
+          return fail();
+        };
+        await start(handle, {
+          ...deadAfter(1),
+          onError: () => tryPublish('onError'),
+          onDeadLetter: () => tryPublish('onDeadLetter'),
+        });
+        started.resolve(undefined);
+        await ended.promise;
+      });
+      await Promise.race([started.promise, opening]);
+      await publish('a');
+      await expect.poll(() => Object.keys(results)).toHaveLength(4);
+      ended.resolve(undefined);
+      await opening;
+      await topic.subscription(`${subscription}-events`).delete();
+      await expectResult([], { a: 'attempts' });
+      expect(results).toEqual({
+        handler: cell.transaction ? 'INVALID_SETTINGS' : 'published',
+        optedOut: 'published',
+        onError: 'published',
+        onDeadLetter: 'published',
+      });
     },
   },
   {

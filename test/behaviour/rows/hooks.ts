@@ -1,5 +1,5 @@
 import { expect, vi } from 'vitest';
-import { type ConnectOptions, type Delivered, deadLetter } from '../../../src/entry/index.ts';
+import { ack, type ConnectOptions, type Delivered, deadLetter } from '../../../src/entry/index.ts';
 import {
   anyJson,
   batchesOf,
@@ -97,6 +97,34 @@ export const hookRows: readonly Row[] = [
         forgets: 'refused',
       });
       expect(namesIn(calls).sort()).toEqual(['forgets', 'replaces', 'swallows']);
+    },
+  },
+  {
+    title: "in a transaction, a middleware's ack commits nothing of a handler that did not succeed",
+    where: inTransaction,
+    async run({ start, publish, expectResult, cell }) {
+      const handlers: Record<string, () => unknown> = {
+        throws: fail,
+        rejects: () => (cell.batch ? [fail()] : fail()),
+        refuses: () => deadLetter('refused', 'by the handler'),
+        succeeds: () => {},
+      };
+      await start(({ names }) => handlers[names.join()]?.(), {
+        ...deadAfter(1),
+        ...batchesOf(1, cell),
+        middleware: [
+          async (call, next) => {
+            if (keysOf(call).join() !== 'skipped') await next().catch(() => {});
+            return ack('skipped');
+          },
+        ],
+      });
+      await publish(...unrelated(...Object.keys(handlers), 'skipped'));
+      await expectResult(['succeeds'], {
+        throws: 'attempts',
+        rejects: 'attempts',
+        refuses: 'refused',
+      });
     },
   },
   {

@@ -1,0 +1,61 @@
+import { expect, test } from 'vitest';
+import { connections, recorder } from '../../support/setups/connected.ts';
+
+const { connected, connectedAnew } = connections();
+
+const refusal = (call: string) => ({
+  code: 'INVALID_SETTINGS',
+  message: expect.stringMatching(`^${call} was called inside a transaction.*transaction: false`),
+});
+
+test('inside a transaction, each call that takes one is refused without it, on any connection', async () => {
+  const ptk = await connectedAnew();
+  const other = await connected();
+  const { got, handle } = recorder();
+  await ptk.subscribe('orders', handle);
+  const { id = '' } = await ptk.publish('orders', { key: 'later', text: '', delayMs: 3_600_000 });
+  await ptk.transaction(async () => {
+    for (const publish of [
+      () => ptk.publish('orders', { text: 'a' }),
+      () => ptk.publish('orders', [{ text: 'a' }], { transaction: undefined }),
+      () => ptk.topic('orders').publish('a'),
+      () => other.publish('orders', { text: 'a' }),
+    ])
+      await expect(publish()).rejects.toMatchObject(refusal('publish'));
+    await expect(ptk.delays.cancel(id)).rejects.toMatchObject(refusal('delays.cancel'));
+  });
+  await ptk.settled();
+  expect(got).toEqual([]);
+  expect(await ptk.delays.get(id)).toMatchObject({ state: 'pending' });
+});
+
+test('transaction: false takes effect although the transaction rolls back', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle } = recorder();
+  await ptk.subscribe('orders', handle);
+  const { id = '' } = await ptk.publish('orders', { key: 'later', text: '', delayMs: 3_600_000 });
+  const rolledBack = ptk.transaction(async () => {
+    await ptk.publish('orders', { text: 'plain' }, { transaction: false });
+    await ptk.topic('orders').publish('typed', { transaction: false });
+    await ptk.delays.cancel(id, { transaction: false });
+    throw new Error('out of stock');
+  });
+  await expect(rolledBack).rejects.toThrow('out of stock');
+  await ptk.settled();
+  expect(got.sort()).toEqual(['"typed"', 'plain']);
+  expect(await ptk.delays.get(id)).toMatchObject({ state: 'cancelled' });
+});
+
+test('a callback that a transaction has left behind may publish once the transaction has ended', async () => {
+  const ptk = await connectedAnew();
+  const { got, handle } = recorder();
+  await ptk.subscribe('orders', handle);
+  const ended = Promise.withResolvers<void>();
+  const { publishing } = await ptk.transaction(() => ({
+    publishing: ended.promise.then(() => ptk.publish('orders', { text: 'afterwards' })),
+  }));
+  ended.resolve();
+  await publishing;
+  await ptk.settled();
+  expect(got).toEqual(['afterwards']);
+});
