@@ -1,7 +1,6 @@
 import { bisect } from '../../core/bisect.ts';
 import { type LayerParts, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
-import { warnOnce } from '../../core/warn-once.ts';
 import type { RunJobs } from '../../dedup/commit.ts';
 import type { KeyJob, Line, Strategy } from '../../dedup/strategy.ts';
 import { hasSuspect } from '../../execution/admission.ts';
@@ -10,7 +9,7 @@ import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Executor } from '../../execution/executor.ts';
 import type { Outcome } from '../../execution/job.ts';
 import { createCollector } from './collector.ts';
-import { batchWaitMs, entriesSharingTransaction, headsOf, isOvertaking } from './decide.ts';
+import { batchWaitMs, entriesSharingTransaction, headsOf } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
 /** A message whose key is claimed, and that waits for its outcome. */
@@ -29,6 +28,23 @@ type Entry = {
 };
 
 export type Batches = ReturnType<typeof createBatches>;
+
+/**
+ * Ends the entries of a call. A success that follows an unsuccessful message of its stream stands
+ * only if the stream passes that message. Otherwise it runs again after it.
+ */
+function endInOrder(results: readonly { readonly entry: Entry; readonly outcome: Outcome }[]) {
+  const decided = new Map<Line | undefined, Promise<void> | void>();
+  return Promise.all(
+    results.map(({ entry: { line, end }, outcome }) => {
+      const earlier = line && decided.get(line);
+      if (outcome.kind !== 'done') return decided.set(line, end(outcome)).get(line);
+      return earlier
+        ? earlier.then(() => end(line.isStopped ? notStarted : outcome))
+        : end(outcome);
+    }),
+  );
+}
 
 /**
  * Collects claimed messages into batches. A batch that fails is split, down to single messages:
@@ -82,12 +98,7 @@ export function createBatches(
       }
       return 'done';
     }
-    if (isOvertaking(entries, outcomes))
-      warnOnce(
-        log,
-        `the batch handler of ${consumer} completed a message after postponing an earlier one of its stream, so they ran out of order; return retry() for the rest of that stream, or set transaction: true`,
-      );
-    await Promise.all(results.map(({ entry, outcome }) => entry.end(outcome)));
+    await endInOrder(results);
     return 'done';
   };
 

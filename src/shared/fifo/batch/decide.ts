@@ -1,5 +1,4 @@
 import type { Message } from '../../core/message.ts';
-import type { Outcome } from '../../execution/job.ts';
 
 export interface Sortable {
   /** The message is handled in a call of its own. */
@@ -52,16 +51,6 @@ export function candidatesOf<Queued extends Waiting<Sortable>>(
   const isRetry = ({ entries }: Queued) => entries[0]?.isRetry === true;
   const others = waiting.filter((queued) => !isRetry(queued));
   return mayRetry ? [...others, ...waiting.filter(isRetry)] : others;
-}
-
-/** Whether a message succeeded although an earlier message of its stream must run again. */
-export function isOvertaking(entries: readonly Sortable[], outcomes: readonly Outcome[]): boolean {
-  const postponed = new Set<object | undefined>();
-  return outcomes.some(({ verdict: { kind } }, index) => {
-    const line = entries[index]?.line;
-    if (line && kind === 'nack') postponed.add(line);
-    return kind === 'ack' && postponed.has(line);
-  });
 }
 
 /**
