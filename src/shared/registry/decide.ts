@@ -177,3 +177,19 @@ const readRegistration = objectOf<Registration>({
  */
 export const registrationIn = (record: unknown): Registration | undefined =>
   isReadable(Object(record)) ? readRegistration(record) : undefined;
+
+/** The other consumers that have run a subscription since this one last did. */
+export function formerConsumersOf(
+  registered: readonly (SubscriptionRegistration & {
+    readonly lastSeenAtMs: number;
+    readonly service: ServiceFacts;
+  })[],
+  own: { readonly consumer: string; readonly subscription: string },
+  project: string,
+): string[] {
+  const all = registered.filter(
+    ({ name, service }) => name === own.subscription && service.project === project,
+  );
+  const ownMs = all.find(({ consumer }) => consumer === own.consumer)?.lastSeenAtMs ?? 0;
+  return all.filter(({ lastSeenAtMs }) => lastSeenAtMs > ownMs).map(({ consumer }) => consumer);
+}

@@ -1,0 +1,90 @@
+import { expect, test } from 'vitest';
+import type { Toolkit } from '../../../src/connect/api.ts';
+import { manualTime } from '../../../src/entry/emulator.ts';
+import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { connections, recorder } from '../../support/setups/connected.ts';
+
+const { connected, connectedAnew, emulator } = connections({ time: manualTime(Date.now()) });
+
+const postpone = () => retry({ delayMs: 60_000 });
+const refusal = (work: string) => ({
+  code: 'INVALID_SETTINGS',
+  message: expect.stringMatching(`whose ${work} would never run .* Set consumer: "crm"`),
+});
+
+/** Runs a worker on one message, and stops it. */
+async function leave(ptk: Toolkit, handle: () => unknown, consumer = 'crm', stream?: string) {
+  const worker = await ptk.subscribe('crm', handle, { consumer, retry: {} });
+  await ptk.publish('crm', { key: consumer, text: consumer, stream });
+  await ptk.settled();
+  await worker.close();
+  await emulator().time.advance(1_000);
+}
+
+test.each([
+  ['stored retries', undefined],
+  ['(stored retries|parked messages)', 'customer-4'],
+])('a new consumer is refused until the former one has finished its %s', async (work, stream) => {
+  const ptk = await connectedAnew();
+  await leave(ptk, postpone, 'crm', stream);
+  const { got, handle } = recorder();
+  for (const connection of [ptk, await connected()])
+    for (const start of [connection.subscribe, connection.receive])
+      await expect(start('crm', handle, { consumer: 'new' })).rejects.toMatchObject(refusal(work));
+
+  const former = await ptk.subscribe('crm', handle, { retry: {} });
+  await emulator().time.advance(120_000);
+  await ptk.settled();
+  await former.close();
+  expect(got).toEqual(['crm']);
+  await ptk.subscribe('crm', handle, { consumer: 'new' });
+});
+
+test('a parked message or a requested retry holds a change back, and a dead letter does not', async () => {
+  const ptk = await connectedAnew();
+  await leave(ptk, () => deadLetter('refused', 'no'));
+  await ptk.deadLetters.retry({ consumer: 'crm' });
+  const change = () => ptk.subscribe('crm', () => {}, { consumer: 'new' });
+  await expect(change()).rejects.toMatchObject(refusal('retries of dead letters'));
+
+  const former = await ptk.subscribe('crm', () => deadLetter('refused', 'no'), {
+    fifo: { holdMs: 0, startAt: 1 },
+  });
+  await ptk.settled();
+  await (await change()).close();
+
+  const attributes = { 'ptk-stream': 's', 'ptk-seq': '2', 'ptk-epoch': '1' };
+  await ptk.pubsub.topic('crm').publishMessage({ data: Buffer.from('early'), attributes });
+  await ptk.settled();
+  await former.close();
+  await expect(ptk.subscribe('crm', () => {}, { consumer: 'newer' })).rejects.toMatchObject(
+    refusal('parked messages'),
+  );
+});
+
+test('a subscription that is renamed with its consumer starts beside the work of the old one', async () => {
+  const ptk = await connectedAnew();
+  await leave(ptk, postpone);
+  const { got, handle } = recorder();
+  await ptk.subscribe('crm-sync', handle, { topic: 'crm', consumer: 'crm', retry: {} });
+  await ptk.pubsub.subscription('crm').delete();
+  await emulator().time.advance(20 * 60_000);
+  await ptk.settled();
+  expect(got).toEqual(['crm']);
+});
+
+test('if two consumers of a subscription have work, either may start', async () => {
+  const ptk = await connectedAnew();
+  const first = await ptk.subscribe('crm', postpone, { retry: {} });
+  first.pause();
+  await leave(ptk, postpone, 'new');
+  first.resume();
+  await ptk.publish('crm', { key: 'crm', text: '' });
+  await ptk.settled();
+  await first.close();
+  for (const consumer of ['new', 'crm'])
+    await (await ptk.subscribe('crm', postpone, { consumer, retry: {} })).close();
+  await expect(ptk.subscribe('crm', postpone, { consumer: 'third' })).rejects.toThrow(
+    /would never/,
+  );
+});
