@@ -1,5 +1,7 @@
 import type { Message } from '../shared/core/message.ts';
+import { consumerIn } from '../shared/core/message.ts';
 import type { Clock, RecordStore, Revised, Stored, Version } from '../shared/core/ports.ts';
+import { streamInId } from '../shared/core/stream-id.ts';
 import { type Cursor, cursorKeyOf } from '../shared/fifo/cursor.ts';
 import type { FifoStore, Parked, StreamPosition } from '../shared/fifo/store.ts';
 
@@ -132,7 +134,7 @@ export function memoryFifoStore(
       );
       const found: { stream: string; cursor: Stored<Cursor> }[] = [];
       for (const key of new Set([...(keysOf.get(cursors.get)?.keys() ?? []), ...ofParked])) {
-        const [owner, stream = ''] = key.split('~').map(decodeURIComponent);
+        const [owner, stream = ''] = [consumerIn(key), streamInId(key)];
         const cursor = owner === consumer ? await cursors.get(key) : undefined;
         if (cursor?.record.blocked) found.push({ stream, cursor });
       }

@@ -1,7 +1,8 @@
 import { logFailure } from '../../shared/core/log-failure.ts';
-import { attribute, consumerIn, decodeName, encodeName } from '../../shared/core/message.ts';
+import { attribute, consumerIn, encodeName } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { isLeased, isReadable, settledGet, settledPut } from '../../shared/core/records.ts';
+import { streamIdOf, streamInId } from '../../shared/core/stream-id.ts';
 import { waitFor } from '../../shared/core/wait.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import type { WaitParts } from '../../shared/failures/retries/parts.ts';
@@ -60,10 +61,7 @@ export async function eraseInCursors(
 
   const planOf = async (listed: Listed<Cursor>): Promise<Plan> => {
     const { id, version } = listed;
-    const [consumer = '', stream = ''] = [
-      consumerIn(id),
-      decodeName(id.slice(id.indexOf('~') + 1)),
-    ];
+    const [consumer = '', stream = ''] = [consumerIn(id), streamInId(id)];
     const cursor = decodeCursor(listed, id).record;
     marks?.noteCursor(listed, stream);
     const { epoch } = cursor;
@@ -86,15 +84,15 @@ export async function eraseInCursors(
   };
 
   const names = selection.cursorPrefixes().flatMap((name) => [name, originPrefixOf(name)]);
-  const prefixes = names
-    .filter((name) => !names.some((other) => other !== name && name.startsWith(other)))
-    .map((name) => encodeName(name, attribute.stream));
   // Jumps from consumer to consumer.
-  for (let after: string | undefined; prefixes.length > 0;) {
+  for (let after: string | undefined; names.length > 0;) {
     const [first] = await timed(parts, records).list('', 1, after);
     if (!first) return;
     const scope = `${first.id.split('~')[0]}~`;
-    for (const prefix of prefixes) await pass.each('cursors', records, planOf, scope + prefix);
+    const prefixes = [...new Set(names.map((name) => streamIdOf(name, scope)))];
+    for (const prefix of prefixes)
+      if (!prefixes.some((other) => other !== prefix && prefix.startsWith(other)))
+        await pass.each('cursors', records, planOf, prefix);
     after = scope + afterIds;
   }
 }

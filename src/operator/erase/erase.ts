@@ -4,11 +4,11 @@ import {
   checkedKey,
   consumerIn,
   decodeName,
-  encodeName,
   type Message,
 } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { isLeased, isReadable, settledGet } from '../../shared/core/records.ts';
+import { streamIdOf } from '../../shared/core/stream-id.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { releaseConsumer } from '../../shared/delay/tasks.ts';
 import type { DeadLetterRecord, StoredMessage } from '../../shared/failures/dead-letters/store.ts';
@@ -209,7 +209,7 @@ async function readNames(parts: EraseParts, target: EraseTarget) {
       for (const { topic } of recorded) topics.add(topic);
     }
   if ('stream' in target) {
-    const prefix = `${encodeName(target.stream, 'the stream')}%40`;
+    const prefix = streamIdOf(`${target.stream}@`);
     for await (const page of pagesOf(parts, streamRecords.counters, prefix))
       for (const { record } of page) topics.add(record.topic ?? '');
   }

@@ -1,5 +1,5 @@
 import type { Store } from '../../shared/backends/store/store.ts';
-import { decodeName } from '../../shared/core/message.ts';
+import { streamInId } from '../../shared/core/stream-id.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
 import { fifoOptions, type OwnDatabase } from '../../shared/fifo/options.ts';
@@ -29,7 +29,7 @@ export function ownDatabaseOf(
     async nameOfEpoch({ stream, epoch }) {
       const listed = await cursors.list(cursorKeyOf(consumer, originPrefixOf(stream)), maxOrigins);
       const id = listed.find(({ record }) => record.epoch === epoch)?.id;
-      return id && decodeName(id.slice(id.indexOf('~') + 1));
+      return id && streamInId(id);
     },
     expiredUntilMs: async () =>
       (await cursorExpiryOf(consumer).settledGet(coordination))?.record.untilMs ?? 0,

@@ -420,7 +420,7 @@ export const hash = (text: string): string => digest('sha256', text);
 export const keyHashOf = (key: string): string => hash(key).slice(0, 16);
 
 /** Firestore's limit for a document id, in bytes (`docs/internals/facts.md` B.8). */
-const documentIdBytes = 1_500;
+export const documentIdBytes = 1_500;
 
 /**
  * A name as part of a document id (**wire**): `encodeURIComponent`, with `.`, `~` and `_` encoded

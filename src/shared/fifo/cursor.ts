@@ -1,11 +1,6 @@
 import type { Failure } from '../core/errors.ts';
-import {
-  attribute,
-  documentId,
-  encodeName,
-  type SequenceRef,
-  type StreamSource,
-} from '../core/message.ts';
+import { encodeName, type SequenceRef, type StreamSource } from '../core/message.ts';
+import { streamIdOf } from '../core/stream-id.ts';
 import type { Wait } from '../core/wait.ts';
 import { withoutCrashes, withPhase } from '../execution/decide.ts';
 import type { Phase, Phased } from '../execution/job.ts';
@@ -194,7 +189,7 @@ export type Cursor = Phased & {
  * @throws MALFORMED_MESSAGE if a name is empty, malformed or too long
  */
 export const cursorKeyOf = (consumer: string, stream: string): string =>
-  documentId(encodeName(consumer, 'the consumer'), encodeName(stream, attribute.stream));
+  streamIdOf(stream, `${encodeName(consumer, 'the consumer')}~`);
 
 const maxSkipped = 1_000;
 /**

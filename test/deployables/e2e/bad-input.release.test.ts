@@ -127,13 +127,7 @@ describe('a message that can never be handled', () => {
       'a stream of 2,000 characters',
       'fifo',
       numbered('1', { 'ptk-stream': 's'.repeat(2_000) }),
-      /a document id of 2002 bytes/,
-    ],
-    [
-      'a stream whose documents have no id',
-      'fifo',
-      numbered('1', { 'ptk-stream': 'ü'.repeat(512) }),
-      /a document id of 3074 bytes/,
+      /the stream's name has 2000 bytes/,
     ],
   ])(
     '%s at %s is dead-lettered with its reason and then acked',

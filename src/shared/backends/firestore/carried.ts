@@ -2,6 +2,7 @@ import type { DocumentSnapshot } from '@google-cloud/firestore';
 import { ToolkitError } from '../../core/errors.ts';
 import { attribute, type OutgoingMessage } from '../../core/message.ts';
 import { refuseUnreadable } from '../../core/records.ts';
+import { streamInId } from '../../core/stream-id.ts';
 import type { Carried, Entry } from '../../outbox/decide.ts';
 import { attributesOf, storedAttributes } from './records.ts';
 
@@ -45,7 +46,7 @@ export function carriedIn(counter: DocumentSnapshot): readonly Entry[] {
     ({ topic, keepBody, fingerprint, attributes, ...message }: CarriedMessage) => ({
       v: 1,
       state: 'pending',
-      stream: decodeURIComponent(counter.id),
+      stream: streamInId(counter.id) ?? '',
       epoch: Number(attributes[attribute.epoch]),
       seq: Number(attributes[attribute.sequence]),
       key: attributes[attribute.key] ?? '',

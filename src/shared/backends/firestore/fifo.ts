@@ -5,6 +5,7 @@ import { encodeName, hash, type Message, shardOf } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
 import type { Clock } from '../../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
+import { streamInId } from '../../core/stream-id.ts';
 import { type Cursor, isSmall } from '../../fifo/cursor.ts';
 import {
   type CursorProgress,
@@ -105,9 +106,7 @@ export function firestoreFifoStore(
       return (consumer: string) => {
         const scope = `${encodeName(consumer, 'the consumer')}~`;
         return found.flatMap(({ id, ...cursor }) =>
-          id.startsWith(scope)
-            ? { stream: decodeURIComponent(id.slice(scope.length)), cursor }
-            : [],
+          id.startsWith(scope) ? { stream: streamInId(id) ?? '', cursor } : [],
         );
       };
     });

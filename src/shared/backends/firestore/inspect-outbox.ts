@@ -1,5 +1,6 @@
 import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
-import { attribute, encodeName, keyHashOf } from '../../core/message.ts';
+import { attribute, keyHashOf } from '../../core/message.ts';
+import { streamIdOf } from '../../core/stream-id.ts';
 import type { Entry } from '../../outbox/decide.ts';
 import { entryIdOf } from '../../outbox/store.ts';
 import type { EntryRow, LimitedRows, OutboxQueries } from '../store/inspection.ts';
@@ -141,7 +142,7 @@ export async function carriedEntry(
 ) {
   if (!mayBeCarried(entry) || entry.stream === '') return undefined;
   const counters = await documents(
-    [collection('ptk-streams').doc(encodeName(entry.stream, attribute.stream))],
+    [collection('ptk-streams').doc(streamIdOf(entry.stream))],
     ['v', 'carried'],
   );
   return counters.flatMap(readableCarried).find(({ key }) => key === entry.key);

@@ -1,7 +1,8 @@
 import type { Query } from '@google-cloud/firestore';
-import { attribute, encodeName } from '../../core/message.ts';
+import { attribute } from '../../core/message.ts';
 import { afterNames } from '../../core/names.ts';
 import { isReadable } from '../../core/records.ts';
+import { streamIdOf } from '../../core/stream-id.ts';
 import { type Cursor, cursorKeyOf } from '../../fifo/cursor.ts';
 import { parkedId } from '../../fifo/store.ts';
 import type { Counter } from '../../outbox/decide.ts';
@@ -83,10 +84,10 @@ export function streamQueries(reader: Reader): StreamQueries {
     first(query.select(...parkedFields), limit, parkedRowOf);
   return {
     async counters(prefix, limit, after) {
-      const begin = prefix === '' ? '' : encodeName(prefix, 'the prefix');
+      const begin = prefix === '' ? '' : streamIdOf(prefix);
       const all = counters.orderBy(idField).endBefore(`${begin}${afterNames}`);
       const prefixed = begin === '' ? all : all.startAt(begin);
-      const from = after === undefined ? prefixed : all.startAfter(encodeName(after, 'the stream'));
+      const from = after === undefined ? prefixed : all.startAfter(streamIdOf(after));
       return counterPageOf(
         await some(from.select(...counterFields), limit, (found: Listed<Counter>) => found),
       );
@@ -107,7 +108,7 @@ export function streamQueries(reader: Reader): StreamQueries {
         return cursor && isReadable(cursor.record) ? cursor : undefined;
       }),
     async stream(asked, publishedAs = asked.stream) {
-      const refs = [counters.doc(encodeName(publishedAs, 'the stream')), cursorRef(asked)];
+      const refs = [counters.doc(streamIdOf(publishedAs)), cursorRef(asked)];
       const [counter, cursor] = await documents(refs, [
         ...new Set([...counterFields, ...cursorFields]),
       ]);

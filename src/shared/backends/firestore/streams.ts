@@ -1,8 +1,9 @@
 import type { DocumentSnapshot, Firestore, Query, Transaction } from '@google-cloud/firestore';
 import { ToolkitError } from '../../core/errors.ts';
-import { attribute, encodeName, keyHashOf, shardOf } from '../../core/message.ts';
+import { keyHashOf, shardOf } from '../../core/message.ts';
 import type { Clock } from '../../core/ports.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
+import { streamIdOf, streamInId } from '../../core/stream-id.ts';
 import {
   type Counter,
   type CounterState,
@@ -103,7 +104,7 @@ export function firestoreStreamStore(
   const outbox = db.collection(`${prefix}ptk-outbox`);
   const pendingOnes = outbox.where('state', '==', 'pending');
   const counters = db.collection(`${prefix}ptk-streams`);
-  const counterOf = (stream: string) => counters.doc(encodeName(stream, attribute.stream));
+  const counterOf = (stream: string) => counters.doc(streamIdOf(stream));
   const entryOf = (stream: string, key: string) => outbox.doc(entryIdOf({ stream, key }));
   const refsOf = (stream: string, group: readonly { readonly key: string }[]) =>
     [counterOf(stream), ...group.map(({ key }) => entryOf(stream, key))] as const;
@@ -278,7 +279,7 @@ export function firestoreStreamStore(
           .select(carriedDueAt)
           .limit(duePage);
         const { docs } = await asked(() => runQuery(last ? due.startAfter(last) : due));
-        yield* docs.map(({ id }) => decodeURIComponent(id));
+        yield* docs.flatMap(({ id }) => streamInId(id) ?? []);
         last = docs.at(-1) ?? last;
         if (docs.length < duePage && aheadMs() - aheadBeforeMs < clockErrorMs) return;
       }

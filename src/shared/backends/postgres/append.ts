@@ -1,4 +1,4 @@
-import { attribute, encodeName } from '../../core/message.ts';
+import { streamIdOf } from '../../core/stream-id.ts';
 import { pause } from '../../core/time.ts';
 import type { Numbering } from '../../outbox/decide.ts';
 import { entryIdOf, type StreamStore } from '../../outbox/store.ts';
@@ -15,8 +15,6 @@ import type { Tables } from './tables.ts';
  * connection.
  */
 const hardlyWaiting = lockTimeoutCondition(1);
-
-export const counterIdOf = (stream: string): string => encodeName(stream, attribute.stream);
 
 type Append = Numbering & { readonly id: string };
 
@@ -68,5 +66,5 @@ export function postgresAppend(server: Server, { streams, outbox }: Tables): Str
       }
     },
   });
-  return async (stream, numbering) => append({ ...numbering, id: counterIdOf(stream) });
+  return async (stream, numbering) => append({ ...numbering, id: streamIdOf(stream) });
 }

@@ -1,10 +1,10 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { ToolkitError } from '../../core/errors.ts';
+import { streamIdOf } from '../../core/stream-id.ts';
 import type { Numbering } from '../../outbox/decide.ts';
 import { type Counter, type CounterState, counterFault, type Entry } from '../../outbox/decide.ts';
 import { delayedIdOf, delayedKeepMs, entryIdOf, type StreamStore } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
-import { counterIdOf } from './append.ts';
 import type { Queryable, Row } from './connection/driver.ts';
 import { storedName } from './decide.ts';
 import type { Server } from './server.ts';
@@ -62,7 +62,7 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
     ) => {
       const counters = await streams.lock(
         inside.run,
-        looks.map(({ stream }) => counterIdOf(stream)),
+        looks.map(({ stream }) => streamIdOf(stream)),
       );
       // A second statement, whose snapshot has what the last holder of a lock has committed.
       const ids = looks.flatMap((look) => look.ids);
@@ -167,12 +167,12 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
           ?.now,
       ),
 
-    guessCounter: (stream) => written.get(counterIdOf(stream)) ?? { absentAtMs: clock.nowMs() },
+    guessCounter: (stream) => written.get(streamIdOf(stream)) ?? { absentAtMs: clock.nowMs() },
 
     async tryAppendWithin(transaction, stream, numbering) {
       const [inside, id, version] = [
         transactionScopeOf(transaction),
-        counterIdOf(stream),
+        streamIdOf(stream),
         newVersion(),
       ];
       const rows = await inside.write((isOpen) => trying(id, numbering, version, isOpen));
@@ -196,14 +196,14 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
       const ids = entryIdsOf(stream, group);
       const { counters, entries } = await lock(transaction, { stream, ids });
       return {
-        state: counterStateOf(tables, counters.get(counterIdOf(stream))),
+        state: counterStateOf(tables, counters.get(streamIdOf(stream))),
         entries: ids.map((id) => entries.get(id)),
       };
     },
 
     appendWithin: (transaction, stream, { counter, expected, entries }) =>
       write(transaction, {
-        counter: { id: counterIdOf(stream), record: counter, expected, keepMs: 'forever' },
+        counter: { id: streamIdOf(stream), record: counter, expected, keepMs: 'forever' },
         entries: entries.map((entry) =>
           newEntry(entry.dueAtMs === undefined ? entryIdOf(entry) : delayedIdOf(entry), entry),
         ),

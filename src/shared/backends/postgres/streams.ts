@@ -1,5 +1,6 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
+import { streamIdOf } from '../../core/stream-id.ts';
 import { type Entry, orderingStreamOf, type Position } from '../../outbox/decide.ts';
 import {
   type PendingEntry,
@@ -8,7 +9,7 @@ import {
   untilUnreadable,
 } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
-import { counterIdOf, postgresAppend } from './append.ts';
+import { postgresAppend } from './append.ts';
 import type { Queryable } from './connection/driver.ts';
 import { nameIn, storedName } from './decide.ts';
 import { dueAtCommit } from './due.ts';
@@ -104,7 +105,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     ...dueAtCommit(server, outbox, raw("state = 'pending'")),
 
     async look(stream, group) {
-      const [counterId, ids] = [counterIdOf(stream), entryIdsOf(stream, group)];
+      const [counterId, ids] = [streamIdOf(stream), entryIdsOf(stream, group)];
       const { row, now } = await server.read([
         [streams, [counterId]],
         [outbox, ids],

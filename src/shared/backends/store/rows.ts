@@ -1,13 +1,8 @@
 import { malformed } from '../../core/errors.ts';
-import {
-  attribute,
-  consumerIn,
-  decodeName,
-  encodeName,
-  streamSourceOf,
-} from '../../core/message.ts';
+import { attribute, consumerIn, encodeName, streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { type Formatted, isReadable } from '../../core/records.ts';
+import { streamInId } from '../../core/stream-id.ts';
 import { type DelayRecord, releaseFailureIn } from '../../delay/ledger.ts';
 import { readHistogram } from '../../delay/status.ts';
 import { type Cursor, cursorKeyOf } from '../../fifo/cursor.ts';
@@ -56,7 +51,7 @@ export const counterRowOf = ({ record: { next, epoch, topic, source } }: Stored<
 
 export function counterPageOf({ rows: counters, isMore }: LimitedRows<Listed<Counter>>) {
   const rows = counters.flatMap((counter) => {
-    const stream = decodeName(counter.id);
+    const stream = streamInId(counter.id);
     return stream === undefined ? [] : { stream, ...counterRowOf(counter) };
   });
   return { rows, isMore, next: isMore ? rows.at(-1)?.stream : undefined };
@@ -66,11 +61,9 @@ export function counterPageOf({ rows: counters, isMore }: LimitedRows<Listed<Cou
 export const cursorPrefixOf = (consumer: string, prefix: string): string =>
   prefix === '' ? `${encodeName(consumer, 'the consumer')}~` : cursorKeyOf(consumer, prefix);
 
-const streamOfCursor = (id: string) => decodeName(id.slice(id.indexOf('~') + 1));
-
 export function cursorPageOf({ rows, isMore }: LimitedRows<Listed<Cursor>>): RowPage<ProgressRow> {
   const named = rows.flatMap((cursor) => {
-    const stream = streamOfCursor(cursor.id);
+    const stream = streamInId(cursor.id);
     return stream === undefined ? [] : { ...cursor, stream };
   });
   return {
@@ -81,7 +74,7 @@ export function cursorPageOf({ rows, isMore }: LimitedRows<Listed<Cursor>>): Row
 }
 
 export function blockedRowOf({ id, record }: Listed<Cursor>): BlockedRow | undefined {
-  const [consumer, stream] = [consumerIn(id), streamOfCursor(id)];
+  const [consumer, stream] = [consumerIn(id), streamInId(id)];
   if (!record.blocked || !isReadable(record) || consumer === undefined || stream === undefined)
     return undefined;
   return { ...record.blocked, consumer, stream };

@@ -4,9 +4,10 @@ import {
   type RecordAccessor,
   recordAccessor,
 } from '../../core/coordination.ts';
-import { decodeName, encodeName } from '../../core/message.ts';
+import { encodeName } from '../../core/message.ts';
 import type { System } from '../../core/ports.ts';
 import { refuseUnreadable, versionOrAbsent } from '../../core/records.ts';
+import { streamIdOf, streamInId } from '../../core/stream-id.ts';
 import { endOfTimeMs, forEachConcurrently, withStoreTimeouts } from '../../core/time.ts';
 import { type Counter, isCounterOf } from '../../outbox/decide.ts';
 import { withLedger } from '../../outbox/decide-source.ts';
@@ -98,7 +99,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     const put = await progress.settledPut(coordination, record, versionOrAbsent(current));
     if (put.kind === 'outdated') return false;
     const expire = async (listed: Listed<R>) => {
-      const stream = decodeName(listed.id.slice(prefix.length));
+      const stream = streamInId(listed.id);
       if (stream && (await collection.hasEnded(stream, listed, untilMs)))
         await collection.records.remove(listed.id, listed.version);
     };
@@ -121,7 +122,7 @@ export function createStreamExpiry<Transaction>(store: ExpiryStore<Transaction>,
     const [hasPending, kept, onOtherTopics] = await Promise.all([
       records.hasPending(stream),
       streams.history({ stream, epoch, from: 1, to: next }, entriesRead),
-      counters.list(encodeName(`${stream}@`, 'the stream'), 1),
+      counters.list(streamIdOf(`${stream}@`), 1),
     ]);
     // Protection: a counter with unpublished messages does not expire.
     const isPublished = !hasPending && kept.every((one) => wasPublishedBy(one, untilMs));

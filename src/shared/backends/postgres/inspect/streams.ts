@@ -1,6 +1,6 @@
-import { encodeName } from '../../../core/message.ts';
 import { afterNames } from '../../../core/names.ts';
 import { isReadable } from '../../../core/records.ts';
+import { streamIdOf } from '../../../core/stream-id.ts';
 import { cursorKeyOf } from '../../../fifo/cursor.ts';
 import { type Parked, parkedId } from '../../../fifo/store.ts';
 import type { ConsumerStream, StreamQueries } from '../../store/inspection.ts';
@@ -44,11 +44,8 @@ export function streamQueries(
   const parked = withDueTime(tables.parked, millis('t.due_at'));
   return {
     async counters(prefix, limit, after) {
-      const begin = prefix === '' ? '' : encodeName(prefix, 'the prefix');
-      const range = idRange(
-        begin,
-        after === undefined ? undefined : encodeName(after, 'the stream'),
-      );
+      const begin = prefix === '' ? '' : streamIdOf(prefix);
+      const range = idRange(begin, after === undefined ? undefined : streamIdOf(after));
       return counterPageOf(await some(streams, range, limit, (found) => found));
     },
     async cursors(consumer, prefix, limit, after) {
@@ -65,7 +62,7 @@ export function streamQueries(
         .map((cursor) => (cursor && isReadable(cursor.record) ? cursor : undefined));
     },
     async stream(asked, publishedAs = asked.stream) {
-      const [counterId, cursorId] = [encodeName(publishedAs, 'the stream'), cursorIdOf(asked)];
+      const [counterId, cursorId] = [streamIdOf(publishedAs), cursorIdOf(asked)];
       const find = await byIds([streams, [counterId]], [cursors, [cursorId]]);
       const counter = find(streams, counterId);
       return {
