@@ -93,6 +93,7 @@ export function checkAdoption({
   onOutage,
   effects,
   reconcile,
+  shadow,
   rate,
   fifo,
   pull,
@@ -107,6 +108,10 @@ export function checkAdoption({
     );
   if (reconcile && effects !== 'external')
     throw invalid("subscribe: reconcile is called only with effects: 'external'; set that too");
+  if (shadow && (effects === 'external' || (onOutage === 'closed' && !transaction)))
+    throw invalid(
+      `subscribe: ${effects === 'external' ? "effects: 'external'" : "onOutage: 'closed'"} does not work with shadow: true, which runs every message; set it when you remove shadow`,
+    );
   if (!rate) return;
   checkValue('subscribe', 'rate.perSecond', rate.perSecond, perSecond);
   const most = Math.max(Math.floor(rate.perSecond), 1);
@@ -121,15 +126,6 @@ export function checkAdoption({
       `subscribe: pull.maxExtensionMs must be at least ${leastMs} at this rate.perSecond, or deliveries expire while they wait`,
     );
 }
-
-/**
- * Options that take effect only once `shadow` is removed. They are not refused: a trial should run
- * with the final options.
- */
-export const idleInShadow = ({ shadow, onOutage, effects, transaction }: Given): string[] => [
-  ...(shadow && onOutage === 'closed' && !transaction ? ['onOutage'] : []),
-  ...(shadow && effects === 'external' ? ['effects'] : []),
-];
 
 /** The part of a consumer's configuration that these options set. */
 export function adoptionOf({

@@ -2,6 +2,7 @@ import type { Operator } from '../operator/operator.ts';
 import { toDelivered } from '../runtime/context/message.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { invalid, ToolkitError, textOf } from '../shared/core/errors.ts';
+import { shortName } from '../shared/core/names.ts';
 import {
   type DeadLetterFilter,
   type DeadLetterSelection,
@@ -9,14 +10,14 @@ import {
   selectionOf,
 } from '../shared/failures/dead-letters/filter.ts';
 import type { Toolkit } from './api.ts';
-import { warnIfUnknown } from './unknown-name.ts';
+import { refuseUnknown } from './unknown-name.ts';
 
 const unavailable = (error: unknown) =>
   Promise.reject(new ToolkitError('STORE_UNAVAILABLE', textOf(error), error));
 
 /** Each argument is checked and copied before the store opens. */
 export function deadLetterCallsOf<Transaction>(
-  { storesDeadLetters, whileOpen, log }: Runtime<Transaction>,
+  { storesDeadLetters, whileOpen, subscriptions }: Runtime<Transaction>,
   operator: Operator,
 ): Toolkit['deadLetters'] {
   const { deadLetters } = operator;
@@ -30,14 +31,20 @@ export function deadLetterCallsOf<Transaction>(
         'dead letters are not stored without a database: create a Firestore database and grant access to it, or use deadLetterTopic',
       );
     await deadLetters.checkProject(subscription, selection, purpose);
-    if (purpose === 'change') await warnIfUnknown(operator, log, selection.query);
   };
   const changing = (name: 'retry' | 'discard') => async (idOrFilter: string | DeadLetterFilter) => {
     const selection = explicitSelectionOf(`deadLetters.${name}`, idOrFilter);
     const subscription = typeof idOrFilter === 'string' ? undefined : idOrFilter.subscription;
     return whileOpen(async () => {
       await check(subscription, selection, 'change');
-      return deadLetters.change(name, selection);
+      const count = await deadLetters.change(name, selection);
+      const { query } = selection;
+      // A subscription of this process may not have registered yet.
+      const isOwn = [...subscriptions].some(
+        (own) => shortName(own.name) === query.subscription || own.consumer === query.consumer,
+      );
+      if (count === 0 && !isOwn) await refuseUnknown(operator, query);
+      return count;
     });
   };
   return {

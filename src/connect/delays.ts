@@ -1,10 +1,10 @@
+import { checkOwnAttributes } from '../runtime/context/attribute-mistakes.ts';
 import { draftOf } from '../runtime/context/message.ts';
 import { defaultDelayId } from '../runtime/context/prepare.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
 import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
-import type { Warn } from '../shared/core/warn-once.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { unmatchedCall, wasScheduled } from '../shared/delay/decide-id-warnings.ts';
 import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
@@ -14,11 +14,8 @@ import { cancelTransactionIn, checkedRecurrence, checkedState, dueTimeIn } from 
 type DelayCalls<Transaction> = Toolkit<Transaction>['delays'];
 
 /** Creates `ptk.delays`. */
-export function delayCallsOf<Transaction>(
-  runtime: Runtime<Transaction>,
-  warn: Warn,
-): DelayCalls<Transaction> {
-  const calls = delaysOf(runtime, warn);
+export function delayCallsOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transaction> {
+  const calls = delaysOf(runtime);
   // These two calls validate arguments before reaching the runtime, so they must mark their errors
   // as handler failures themselves.
   return {
@@ -29,7 +26,7 @@ export function delayCallsOf<Transaction>(
   };
 }
 
-function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): DelayCalls<Transaction> {
+function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transaction> {
   const { config, delays: parts, forwarding, log, resources, system, whileOpen } = runtime;
   const { idWarnings } = parts;
   const scheduleByKey = createKeyedSchedules(log, idWarnings);
@@ -60,7 +57,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
         return resolvingRollback(cancelWithin(transaction, id), () => 'cancelled' as const);
       }),
     async reschedule(id, when) {
-      const instant = dueTimeIn(when, system.clock.nowMs(), warn);
+      const instant = dueTimeIn(when, system.clock.nowMs());
       return on(async (delays) => {
         const { outcome } = await delays.reschedule(id, instant);
         if (outcome === 'unknown' || outcome === 'cancelled')
@@ -91,6 +88,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>, warn: Warn): Delay
         throw malformed(
           'the recurrence sets the due times; remove delayMs and deliverAt from the message',
         );
+      checkOwnAttributes(copy.attributes, { hasStream: false, isDelayed: true });
       const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
       const schedule = checkedRecurrence(when);

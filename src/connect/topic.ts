@@ -9,7 +9,6 @@ import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts'
 import type { Recurrence } from '../shared/core/ports.ts';
 import { jsonTextOf } from '../shared/core/publishing.ts';
 import { toleratingRollback } from '../shared/core/rolled-back.ts';
-import { warnOnce } from '../shared/core/warn-once.ts';
 import type { SubscribeOptions, Toolkit, Topic } from './api.ts';
 import {
   connectOptionHints,
@@ -54,16 +53,16 @@ const delayHints = {
   runAt: 'Did you mean deliverAt?',
 };
 
-/** As in other options, `null` means that the option is not set. A caller may expect "none". */
-const nullWarnings = {
-  key: "key: null has no effect, and the topic's key function applies. Pass a string, or omit the option",
+/** In other options, `null` means "not set". Beside a function, its caller may expect "none". */
+const nullRefusals = {
+  key: "key: null does not turn off the topic's key function. Pass a string, or omit the option",
   stream:
-    "stream: null has no effect, and the topic's stream function applies. To publish a value without a stream, return undefined from that function",
+    "stream: null does not turn off the topic's stream function. To publish a value without a stream, return undefined from that function",
 };
 
 /** Creates `ptk.topic`. */
 export function topicCallOf<Transaction>(
-  runtime: Pick<Runtime<Transaction>, 'publish' | 'log'>,
+  runtime: Pick<Runtime<Transaction>, 'publish'>,
   toolkit: Pick<Toolkit<Transaction>, 'subscribe' | 'receive'>,
   schedule: Toolkit['delays']['schedule'],
 ): Toolkit<Transaction>['topic'] {
@@ -89,10 +88,10 @@ export function topicCallOf<Transaction>(
           (isOptions ? { ...options, topic: name, schema: rules.schema } : options) as never,
         );
       };
-    const warnOfNull = (call: string, options: TopicMessageOptions | undefined) => {
+    const refuseNull = (call: string, options: TopicMessageOptions | undefined) => {
       for (const option of ['key', 'stream'] as const)
         if (rules[option] && options?.[option] === null)
-          warnOnce(runtime.log, `${call}: ${nullWarnings[option]}`, { topic: name });
+          throw invalid(`${call}: ${nullRefusals[option]}`);
     };
     const messageOf = async (value: unknown, options: TopicMessageOptions | undefined) => {
       const head = checkedOptions('topic.message', options, messageShape, {
@@ -100,7 +99,7 @@ export function topicCallOf<Transaction>(
         ...delayHints,
         transaction: "send uses the handler's transaction",
       });
-      warnOfNull('topic.message', options);
+      refuseNull('topic.message', options);
       const [message] = await messagesOf(rules, [value], head, false);
       return { ...message, topic: name };
     };
@@ -111,7 +110,7 @@ export function topicCallOf<Transaction>(
         scheduleShape,
         { ...connectOptionHints, ...recurrenceHints },
       );
-      warnOfNull('topic.schedule', options);
+      refuseNull('topic.schedule', options);
       const [message = {}] = await messagesOf(rules, [value], head, false);
       if (message.stream !== undefined)
         throw malformed(
@@ -138,13 +137,13 @@ export function topicCallOf<Transaction>(
             publishShape,
             { ...connectOptionHints, ...delayHints },
           );
-          const transaction = transactionIn<Transaction>({ transaction: within });
+          const transaction = transactionIn({ transaction: within as Transaction | false | undefined });
           const shared = ['key', 'id'].find((option) => option in head);
           if (shared && isList && values.length > 1)
             throw invalid(
               `topic.publish: ${shared} identifies one message, and ${values.length} were given; publish them separately`,
             );
-          warnOfNull('topic.publish', options);
+          refuseNull('topic.publish', options);
           const messages = messagesOf(rules, isList ? values : [values], head, isList);
           // A closed connection refuses the call without looking at its messages.
           messages.catch(() => undefined);

@@ -1,13 +1,10 @@
 import { type NameFilter, unknownNameText } from '../operator/names/known-names.ts';
 import type { Operator } from '../operator/operator.ts';
-import type { Log } from '../shared/core/ports.ts';
+import { ToolkitError } from '../shared/core/errors.ts';
 
-/** Logs the known names if the database does not know a name in a call. It never rejects. */
-export async function warnIfUnknown(
-  operator: Operator,
-  log: Log,
-  names: NameFilter,
-): Promise<void> {
+/** @throws NOT_FOUND with the known names, if the database does not know a name in a call */
+export async function refuseUnknown(operator: Operator, names: NameFilter): Promise<void> {
+  // The call itself may be allowed where this search is not.
   const unknown = await operator.names.unknown(names).catch(() => undefined);
-  if (unknown) log.warn({ [unknown.kind]: unknown.name }, unknownNameText(unknown));
+  if (unknown) throw new ToolkitError('NOT_FOUND', unknownNameText(unknown));
 }

@@ -50,10 +50,10 @@ const namesIn = (attributes: Attributes): string[] =>
   Object.keys(attributes).filter((name) => !isTraceAttribute(name));
 
 /**
- * A copy of a message's attributes does not say which of several subscriptions of its topic is
- * forwarding it.
+ * The messages of the handler that is calling. Neither a key nor a copy of attributes says who is
+ * publishing: it may be another subscription of the topic, or no handler at all.
  */
-const callingSubscription = new AsyncLocalStorage<string>();
+const calling = new AsyncLocalStorage<readonly Handled[]>();
 
 /**
  * The `attributes` objects that handlers were given, by any connection, with their subscriptions.
@@ -70,7 +70,7 @@ export interface Forwarding {
   subscribed(subscription: string, topic: string): void;
   /** Runs a handler, and remembers its messages meanwhile. */
   handling(jobs: Jobs, handle: () => unknown): Promise<unknown>;
-  /** Whether a handler is running for the message with this key from this topic. */
+  /** Whether the caller is the running handler of the message with this key from this topic. */
   isHandling(key: string, topic: string): boolean;
   /**
    * The stream that a message's attributes were copied from, if any, and what this connection's
@@ -142,8 +142,8 @@ export function createForwarding(
   return {
     subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
     isHandling: (key: string, topic: string): boolean =>
-      runningWith(attribute.key, key).some(
-        ({ subscription }) => topics.get(subscription) === topic,
+      (calling.getStore() ?? []).some(
+        (one) => running.has(one) && one.key === key && topics.get(one.subscription) === topic,
       ),
 
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
@@ -151,7 +151,7 @@ export function createForwarding(
       if (!attributes || !source) return undefined;
       const handled = runningWith(attribute.stream, source);
       const own = handled.find(
-        ({ subscription }) => subscription === callingSubscription.getStore(),
+        ({ subscription }) => subscription === calling.getStore()?.[0]?.subscription,
       );
       if (isInTransaction)
         for (const one of handled)
@@ -171,9 +171,8 @@ export function createForwarding(
         },
       );
       for (const one of handled) running.add(one);
-      const inStream = handled.find(({ attributes }) => attribute.stream in attributes);
       try {
-        return await (inStream ? callingSubscription.run(inStream.subscription, handle) : handle());
+        return await calling.run(handled, handle);
       } finally {
         for (const one of handled) running.delete(one);
       }

@@ -1,14 +1,12 @@
-import { delayWarningOf, dueTimestampOf, type When } from '../../shared/core/due.ts';
+import { dueTimestampOf, type When } from '../../shared/core/due.ts';
 import { malformed, rethrowUnless } from '../../shared/core/errors.ts';
 import {
   attribute,
   dataFingerprintOf,
   fittingKey,
   fullTopicName,
-  positionOf,
 } from '../../shared/core/message.ts';
 import { maxMessageBytes } from '../../shared/core/message-limits.ts';
-import { warnOfMisspelledAttributes } from '../../shared/core/misspelled-attributes.ts';
 import type { Log, System } from '../../shared/core/ports.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { Unnumbered } from '../../shared/outbox/decide.ts';
@@ -20,6 +18,7 @@ import {
   type SequencedDraft,
 } from '../../shared/outbox/outbox.ts';
 import type { Config } from '../config/config.ts';
+import { checkOwnAttributes } from './attribute-mistakes.ts';
 import { decideForward } from './decide-forwarding.ts';
 import type { Forwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
@@ -58,6 +57,7 @@ const addedToDelayedBytes = 200;
 /**
  * Validates and copies a message. One that is forwarded from a stream moves into a derived stream,
  * or loses its order with a warning.
+ * @param isForFunction whether the delay function, and not the library, will delay the message
  * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE before anything is sent
  */
 export function prepareMessage(
@@ -65,12 +65,21 @@ export function prepareMessage(
   givenTopic: string,
   given: Outgoing,
   isInTransaction: boolean,
+  isForFunction = false,
 ): Prepared {
   const { config, system, log, forwarding } = context;
   const one = preparedAsGiven(context, givenTopic, given, isInTransaction);
-  warnOfMistakes(log, given);
+  const { topic, key, message } = one.unnumbered;
+  const isDelayedHere = one.delay !== undefined && !isForFunction;
+  checkOwnAttributes(given.attributes, {
+    hasStream: given.stream !== undefined,
+    isDelayed: isDelayedHere,
+  });
+  if (isDelayedHere && forwarding.isHandling(key, topic))
+    throw malformed(
+      'a handler delays its own message under the same key, so the copy would be dropped as a duplicate; return retry({ delayMs }) from the handler, or give the copy another key',
+    );
   if (given.stream !== undefined) return one;
-  const { topic, message } = one.unnumbered;
   const origin = forwarding.originOf(given, topic, isInTransaction);
   if (!origin) return one;
   const unordered = (reason: string) => {
@@ -109,19 +118,6 @@ export function prepareMessage(
     rethrowUnless(error, 'MESSAGE_TOO_LARGE');
     return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
   }
-}
-
-/** Only the publisher can warn, because it removes the `ptk-*` attributes that it does not read. */
-function warnOfMistakes(log: Log, { attributes, stream, delayMs }: Outgoing): void {
-  const warning = delayWarningOf(delayMs);
-  if (warning) warnOnce(log, warning);
-  if (!attributes) return;
-  warnOfMisspelledAttributes(log, { attributes });
-  if (stream === undefined && attribute.stream in attributes && !positionOf({ attributes }).stream)
-    warnOnce(
-      log,
-      `the attribute ${attribute.stream} has no effect without a valid ${attribute.sequence} and ${attribute.epoch}, and is removed; set the option stream instead`,
-    );
 }
 
 function preparedAsGiven(

@@ -97,14 +97,17 @@ export function withAbsoluteDueTime(
  * Converts `when` to a timestamp in ms, rounded up so that nothing is delivered early.
  * @param name the option name to use in error messages
  * @throws MALFORMED_MESSAGE for an invalid time, a timestamp in seconds, a negative or infinite
- * delay, or a year after 9999
+ * delay, a timestamp as a delay, or a year after 9999
  */
 export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
   if ('inMs' in when) {
     const { inMs } = when;
     if (!(typeof inMs === 'number' && inMs >= 0))
       throw malformed(`inMs is ${shown(String(inMs))}; it must be a number of ms from 0`);
-    return checked(Math.ceil(nowMs + inMs), `${inMs} ms from now`);
+    const dueAtMs = checked(Math.ceil(nowMs + inMs), `${inMs} ms from now`);
+    if (name === 'at') refuseTimeAsDelay(inMs, 'inMs', name);
+    else refuseTimeAsDelay(inMs);
+    return dueAtMs;
   }
   const { at } = when;
   if (typeof at === 'string') {
@@ -122,10 +125,15 @@ export function dueTimestampOf(when: When, nowMs: number, name = 'at'): number {
 }
 
 /** A delay of this length is almost always a time, such as `Date.now() + 60_000`. */
-export const delayWarningOf = (delayMs: number | undefined): string | undefined =>
-  delayMs !== undefined && delayMs >= 1e12
-    ? 'delayMs is over 30 years, because it counts from now; pass a time as deliverAt'
-    : undefined;
+export const isTimeAsDelay = (delayMs: number): boolean => delayMs >= 1e12;
+
+/** @throws MALFORMED_MESSAGE */
+export function refuseTimeAsDelay(delayMs: number, name = 'delayMs', instead = 'deliverAt'): void {
+  if (isTimeAsDelay(delayMs))
+    throw malformed(
+      `${name} is over 30 years, because it counts from now; pass a time as ${instead}`,
+    );
+}
 
 /**
  * Converts a point in time, which unlike a due time cannot be a duration, to a timestamp in ms.

@@ -27,17 +27,21 @@ export function intendedAttributeOf(name: string): string | undefined {
   return nearest && `ptk-${nearest}`;
 }
 
-/** Warns once for each misspelled name. */
+/** An attribute that does not do what its publisher means, and a text that names the fix. */
+export type Mistake = { readonly name: string; readonly text: string };
+
+export const misspellingsIn = (attributes: Message['attributes']): Mistake[] =>
+  Object.keys(attributes).flatMap((name) => {
+    const intended = intendedAttributeOf(name);
+    if (!intended || intended in attributes) return [];
+    const text = `the attribute ${name.slice(0, 60)} has no effect; its publisher probably means ${intended}, which must be spelled exactly so`;
+    return { name, text };
+  });
+
+/** For a consumer, which cannot refuse what another program has published. */
 export function warnOfMisspelledAttributes(
   log: Log,
   { attributes }: Pick<Message, 'attributes'>,
 ): void {
-  for (const name of Object.keys(attributes)) {
-    const intended = intendedAttributeOf(name);
-    if (intended && !(intended in attributes))
-      warnOnce(
-        log,
-        `the attribute ${name.slice(0, 60)} has no effect; its publisher probably means ${intended}, which must be spelled exactly so`,
-      );
-  }
+  for (const { text } of misspellingsIn(attributes)) warnOnce(log, text);
 }

@@ -1,4 +1,4 @@
-import { delayWarningOf } from '../core/due.ts';
+import { isTimeAsDelay } from '../core/due.ts';
 import { malformed } from '../core/errors.ts';
 import {
   attribute,
@@ -8,6 +8,7 @@ import {
   type Message,
   type OutgoingMessage,
 } from '../core/message.ts';
+import type { Mistake } from '../core/misspelled-attributes.ts';
 import { shortName } from '../core/names.ts';
 import type { Log } from '../core/ports.ts';
 import { warnOnce } from '../core/warn-once.ts';
@@ -66,19 +67,18 @@ export const withoutInstructions = (message: OutgoingMessage): OutgoingMessage =
   attributes: filterAttributes(message.attributes, (name) => !instructions.includes(name)),
 });
 
-/** For a message that is scheduled without the delay function, and so loses its instructions. */
-export function warnOfRemovedInstructions(log: Log, { attributes }: Partial<Attributes>): void {
-  for (const name of instructions)
-    if (attributes?.[name] !== undefined && name !== attribute.delayFrom)
-      warnOnce(
-        log,
-        `the attribute ${name} has no effect on a message that the library delays, and is removed; use only the call's options, or publish the message to the delay function's topic with only the attributes`,
-      );
-}
+/** The instructions that a message loses if it is scheduled without the delay function. */
+export const removedInstructionsOf = (attributes: Message['attributes']): Mistake[] =>
+  instructions
+    .filter((name) => attributes[name] !== undefined && name !== attribute.delayFrom)
+    .map((name) => ({
+      name,
+      text: `the attribute ${name} has no effect on a message that the library delays; use only the call's options, or publish the message to the delay function's topic with only the attributes`,
+    }));
 
 /** For the delay function and routes, which would hold such a message for decades. */
 export function warnOfTimeAsDelay(log: Log, { attributes }: Attributes): void {
-  if (delayWarningOf(Number(attributes[attribute.delayMs])))
+  if (isTimeAsDelay(Number(attributes[attribute.delayMs])))
     warnOnce(
       log,
       `${attribute.delayMs} is over 30 years, because it counts from the publish time; pass a time as ${attribute.deliverAt}`,

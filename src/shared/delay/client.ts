@@ -13,9 +13,9 @@ import { pause, withStoreTimeouts } from '../core/time.ts';
 import { warnOnce } from '../core/warn-once.ts';
 import {
   contentOf,
+  removedInstructionsOf,
   type Targets,
   targetOf,
-  warnOfRemovedInstructions,
   withoutInstructions,
 } from './attributes.ts';
 import {
@@ -27,7 +27,7 @@ import {
   neverScheduled,
 } from './decide.ts';
 import { unmatchedCall, wasScheduled } from './decide-id-warnings.ts';
-import { overriddenOptionWarningsOf } from './decide-schedule-warnings.ts';
+import { checkSchedule } from './decide-schedule.ts';
 import {
   createEntryTask,
   createScheduledTask,
@@ -51,7 +51,6 @@ import {
   releaseFailureIn,
 } from './ledger.ts';
 import { keepLonger, keepMsUntil } from './payloads.ts';
-import { createCronCheck } from './schedule-warnings.ts';
 
 export type DelaysParts = DelayServices & Targets & QueueChoice & { readonly calendar: Calendar };
 
@@ -154,7 +153,6 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
   const resolved = resolveDelayParts(parts);
   const { scheduler, payloads, calendar, system, log, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);
-  const checkCron = createCronCheck(log, calendar);
 
   /**
    * Applies a decision to an entry, and decides again after a write conflict. Returns `undefined`
@@ -272,6 +270,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
 
     async schedule(draft, schedule) {
       warnOfIgnored('a schedule', schedule, log);
+      checkSchedule(schedule);
       const id = schedule.id ?? system.randomId();
       const entryKey = ledgerKeyOf(id);
       const { target: named, ...own } = draft;
@@ -285,10 +284,8 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
         throw malformed(
           `${attribute.stream} is set, but a recurring message would repeat its sequence number; remove the stream`,
         );
-      warnOfRemovedInstructions(log, own);
-      for (const warning of overriddenOptionWarningsOf(schedule)) warnOnce(log, warning);
-      if (times.recurrence && 'cron' in times.recurrence && 'cron' in schedule)
-        checkCron(id, schedule.cron, times.recurrence, times.dueAtMs);
+      // Not refused: a handler may pass on the attributes that it received, and no component can tell.
+      for (const { text } of removedInstructionsOf(own.attributes ?? {})) warnOnce(log, text);
       // A generated key is left out, because it differs on every call for the same message.
       const content = hash(JSON.stringify([own.key, contentOf(message)]));
       const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content };

@@ -1,0 +1,67 @@
+import { isTimeAsDelay } from '../../shared/core/due.ts';
+import { malformed } from '../../shared/core/errors.ts';
+import {
+  attribute,
+  isUnknownAttribute,
+  type Message,
+  positionOf,
+} from '../../shared/core/message.ts';
+import { type Mistake, misspellingsIn } from '../../shared/core/misspelled-attributes.ts';
+import { removedInstructionsOf } from '../../shared/delay/attributes.ts';
+
+type Attributes = Message['attributes'];
+
+/** Bounded, because other publishers choose the names. */
+const maxNames = 1_000;
+
+/**
+ * The names of the received attributes that `publish` would refuse, the latest last. They are shared
+ * by all connections, because a program may copy attributes, and pass them on later or elsewhere.
+ */
+const receivedNames = new Set<string>();
+
+const lacksPosition = (attributes: Attributes): boolean =>
+  attribute.stream in attributes && !positionOf({ attributes }).stream;
+
+/** Lets the program pass on these attributes, whatever is wrong with them. */
+export function noteReceived(attributes: Attributes): void {
+  const names = [
+    ...Object.keys(attributes).filter(isUnknownAttribute),
+    ...removedInstructionsOf(attributes).map(({ name }) => name),
+    ...(lacksPosition(attributes) ? [attribute.stream] : []),
+  ];
+  for (const name of names) {
+    receivedNames.delete(name);
+    receivedNames.add(name);
+  }
+  for (const oldest of receivedNames) {
+    if (receivedNames.size <= maxNames) break;
+    receivedNames.delete(oldest);
+  }
+}
+
+/**
+ * Refuses an attribute of the publisher's own that would be ignored or misread.
+ * @param isDelayed whether the library delays the message, rather than the delay function
+ * @throws MALFORMED_MESSAGE
+ */
+export function checkOwnAttributes(
+  attributes: Attributes | undefined,
+  { hasStream, isDelayed }: { readonly hasStream: boolean; readonly isDelayed: boolean },
+): void {
+  if (!attributes) return;
+  const mistakes: Mistake[] = misspellingsIn(attributes);
+  if (isDelayed) mistakes.push(...removedInstructionsOf(attributes));
+  if (!hasStream && lacksPosition(attributes))
+    mistakes.push({
+      name: attribute.stream,
+      text: `the attribute ${attribute.stream} has no effect without a valid ${attribute.sequence} and ${attribute.epoch}; set the option stream instead`,
+    });
+  if (isTimeAsDelay(Number(attributes[attribute.delayMs])))
+    mistakes.push({
+      name: attribute.delayMs,
+      text: `${attribute.delayMs} is over 30 years, because it counts from the publish time; pass a time as ${attribute.deliverAt}`,
+    });
+  const own = mistakes.find(({ name }) => !receivedNames.has(name));
+  if (own) throw malformed(own.text);
+}
