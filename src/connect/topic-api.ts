@@ -19,9 +19,10 @@ export type TopicOptions<Input, Output = Input> = {
 export type PublishWithin<Transaction> = {
   /**
    * Publishes only if this transaction commits. On Postgres it may be a client or an ORM adapter.
-   * Each message then needs a `key`.
+   * Each message then needs a `key`. Inside a transaction, `false` publishes without it.
    */
   readonly transaction?:
+    | false
     | Transaction
     | (Transaction extends Queryable ? Queryable : never)
     | undefined;

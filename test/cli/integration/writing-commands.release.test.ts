@@ -550,16 +550,18 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
   });
 });
 
-test('code lists the known names for a mistyped name', async () => {
+test('code is refused with the known names for a mistyped name', async () => {
   const { projectId } = await stoppedService();
-  const warnings: string[] = [];
-  const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) };
-  const ptk = await connect({ projectId, emulator: shared, log, ...databaseOptions(projectId) });
+  const options = { projectId, emulator: shared, log: silentLog, ...databaseOptions(projectId) };
+  const ptk = await connect(options);
   closers.push(() => ptk.close());
-  expect(await ptk.streams.resumeAll('biling')).toBe(0);
-  expect(await ptk.streams.resume('biling', 'blocked')).toMatchObject({ kind: 'refused' });
-  expect(await ptk.deadLetters.discard({ subscription: 'biling' })).toBe(0);
-  expect(warnings).toEqual(Array(3).fill(expect.stringMatching(/biling; known .*billing/)));
+  for (const call of [
+    () => ptk.streams.resumeAll('biling'),
+    () => ptk.streams.resume('biling', 'blocked'),
+    () => ptk.deadLetters.discard({ subscription: 'biling' }),
+  ])
+    await expect(call()).rejects.toThrow(/biling; known .*billing/);
+  expect(await ptk.deadLetters.discard({ subscription: 'billing', key: 'none' })).toBe(0);
 });
 
 // Firestore only: commands can fall back from Postgres to Firestore, but not the other way.

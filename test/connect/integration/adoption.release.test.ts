@@ -1,7 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { shadowReport, subscribeInvoices } from '../../../examples/existing-topic.ts';
 import type { SubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
-import { ignoredVariables } from '../../../src/connect/options.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { payloadKey } from '../../../src/shared/dedup/keys/keys.ts';
@@ -268,12 +267,4 @@ test('bad values and combinations are refused by name', async () => {
   ];
   for (const [options, text] of cases)
     await expect(ptk.subscribe('orders', () => {}, options)).rejects.toThrow(text);
-});
-
-test('a variable that only the functions read is reported unless the matching option is set', () => {
-  const environment = { DEDUP_KEY: 'payload', DEDUP_MODE: 'shadow', DEDUP_EFFECTS: 'external' };
-  expect(ignoredVariables(environment, { effects: 'external' })).toEqual({
-    DEDUP_KEY: 'key',
-    DEDUP_MODE: 'shadow',
-  });
 });

@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import type { Toolkit, TransactionHandler } from '../../../src/connect/api.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { useEmulator } from '../../../src/testing/use-emulator.ts';
@@ -200,15 +200,12 @@ test('a missing message is malformed, in a list and in a recurrence', async () =
   ).rejects.toMatchObject(malformed);
 });
 
-test('a call may be a callback of map or of an event; close warns of options, and closes', async () => {
-  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
-  const ptk = await connectedAnew({ log });
+test('a call may be a callback of map, an event or a hook; close refuses options, and closes', async () => {
+  const ptk = await connectedAnew();
   expect(await Promise.all(['id'].map(ptk.delays.get))).toEqual([undefined]);
   await untyped(ptk.flush, 'SIGTERM', 15);
-  await untyped(ptk.close, { force: true });
-  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
-    expect.stringContaining('close has no option force'),
-  ]);
+  await untyped(ptk.flush, { version: '5', addHook() {} });
+  await expect(untyped(ptk.close, { force: true })).rejects.toThrow('close has no option force');
   await expect(ptk.flush()).rejects.toThrow('closed');
 });
 
@@ -232,20 +229,18 @@ test.each(['/', '/tasks/release'])('a release URL may end in %s', async (ending)
   expect(JSON.stringify(tasks())).not.toMatch(/\/\/tasks|release\/tasks/);
 });
 
-test('subscribe warns of a variable that only the functions read, unless its option is set', async () => {
+test('subscribe refuses a variable that only the functions read, unless its option is set', async () => {
   stretchSystemTimeouts();
-  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
   const environment = { DEDUP_MAX_ATTEMPTS: '1', PULL_CONCURRENCY: '2' };
   const projectId = newProjectId();
   const ptk = await openToolkit(
-    { projectId, emulator: emulator(), log, ...databaseOptions(projectId) },
+    { projectId, emulator: emulator(), ...databaseOptions(projectId) },
     environment,
   );
-  await ptk.subscribe('billing', () => {}, { concurrency: 2 });
+  await expect(ptk.subscribe('billing', () => {}, { concurrency: 2 })).rejects.toThrow(
+    'connect does not read DEDUP_MAX_ATTEMPTS; give subscribe the option retry.attempts',
+  );
   await ptk.close();
-  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
-    'connect ignores DEDUP_MAX_ATTEMPTS; give subscribe the option retry.attempts',
-  ]);
 });
 
 test.each([

@@ -1,12 +1,11 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { checkedConnect, checkedSubscribe } from '../../../src/connect/options.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 test.each([
   [{ closeTimeoutMs: 2_000 }],
   [{ pull: { closeTimeoutMs: 2_000 } }],
-  [{ closeTimeoutMs: 9_000, pull: { closeTimeoutMs: 2_000 } }],
+  [{ closeTimeoutMs: 2_000, pull: { closeTimeoutMs: 2_000 } }],
 ])('with %j, closing a subscription aborts its handler after 2 seconds', async (options) => {
   const service = virtualService();
   const signals: AbortSignal[] = [];
@@ -24,20 +23,26 @@ test.each([
   expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
 });
 
-test('subscribe warns only if closeTimeoutMs and pull.closeTimeoutMs differ', () => {
-  const warn = vi.fn();
-  for (const closeTimeoutMs of [undefined, 0, 5])
-    checkedSubscribe('orders', { closeTimeoutMs, pull: { closeTimeoutMs: 5 } }, 'subscribe', warn);
-  expect(warn.mock.calls).toEqual([
-    ['subscribe: pull.closeTimeoutMs (5) overrides closeTimeoutMs (0); remove pull.closeTimeoutMs'],
-  ]);
+test('subscribe refuses a pull.closeTimeoutMs that differs from closeTimeoutMs', () => {
+  expect(() =>
+    checkedSubscribe('orders', { closeTimeoutMs: 0, pull: { closeTimeoutMs: 5 } }),
+  ).toThrow('pull.closeTimeoutMs (5) overrides closeTimeoutMs (0); remove pull.closeTimeoutMs');
 });
 
-test.each(['pubsub', 'firestore'])('connect warns if emulator: true has a %s client', (name) => {
-  const warn = vi.fn();
-  const options = { log: { ...silentLog, warn }, [name]: { topic() {} } };
+test.each(['pubsub', 'firestore'])('connect refuses emulator: true with a %s client', (name) => {
+  const options = { [name]: { topic() {} } };
   checkedConnect(options);
-  expect(warn).not.toHaveBeenCalled();
-  checkedConnect({ ...options, emulator: true });
-  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining(`not redirect the ${name} client`));
+  expect(() => checkedConnect({ ...options, emulator: true })).toThrow(
+    `not redirect the ${name} client`,
+  );
 });
+
+test.each([{ effects: 'external' }, { onOutage: 'closed' }] as const)(
+  'subscribe refuses %j in shadow mode, which would ignore it',
+  (options) => {
+    checkedSubscribe('orders', options);
+    expect(() => checkedSubscribe('orders', { ...options, shadow: true })).toThrow(
+      'does not work with shadow: true',
+    );
+  },
+);

@@ -3,7 +3,7 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import {
   checkedConnect,
   checkedSubscribe,
-  ignoredVariables,
+  checkStoreVariable,
 } from '../../../src/connect/options.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
@@ -136,15 +136,41 @@ test('an error does not quote a secret that is given as a token', () => {
   );
 });
 
-test('an ignored variable suggests the option that replaces it, unless that is set', () => {
-  const environment = { FIFO_MAX_ATTEMPTS: '3', DEDUP_MAX_RUN_MS: '5000', PULL_CONCURRENCY: '2' };
-  expect(ignoredVariables(environment, {})).toEqual({
-    FIFO_MAX_ATTEMPTS: 'retry.attempts',
-    DEDUP_MAX_RUN_MS: 'timeoutMs',
-    PULL_CONCURRENCY: 'concurrency',
+describe('a variable of the functions', () => {
+  test.each([
+    [{ FIFO_MAX_ATTEMPTS: '3' }, 'retry.attempts', { retry: { attempts: 3 } }],
+    [{ DEDUP_MAX_RUN_MS: '5000' }, 'timeoutMs', { timeoutMs: 5_000 }],
+    [{ PULL_CONCURRENCY: '2' }, 'concurrency', { concurrency: 2 }],
+    [{ PULL_CLOSE_TIMEOUT_MS: '2' }, 'closeTimeoutMs', { closeTimeoutMs: 2 }],
+    [{ DEDUP_MODE: 'shadow' }, 'shadow', { shadow: false }],
+    [{ DEDUP_KEY: 'payload', CONSUMER: 'billing' }, 'key', { key: () => 'a' }],
+  ])('%j is refused unless %s is set', (environment, option, options) => {
+    for (const call of ['subscribe', 'receive'] as const) {
+      expect(() => checkedSubscribe('billing', {}, call, environment)).toThrow(
+        `does not read ${Object.keys(environment)[0]}; give ${call} the option ${option},`,
+      );
+      checkedSubscribe('billing', options, call, environment);
+    }
   });
-  const replacements = { retry: { attempts: 3 }, timeoutMs: 5_000, concurrency: 2 };
-  expect(ignoredVariables(environment, replacements)).toEqual({});
+
+  test('is accepted if it describes another consumer, or pulling beside receive', () => {
+    const ofFunction = { CONSUMER: 'ptk-dedup', DEDUP_KEY: 'message-id' };
+    expect(checkedSubscribe('billing', {}, 'subscribe', ofFunction)).toEqual({});
+    expect(checkedSubscribe('billing', {}, 'receive', { PULL_SWEEP_EVERY_MS: '5' })).toEqual({});
+  });
+
+  test('STORE=postgres is refused only if the connection would use Firestore by default', () => {
+    const environment = { STORE: 'postgres\n' };
+    expect(() => checkStoreVariable({}, environment)).toThrow('pass database: postgres(pool)');
+    checkStoreVariable({}, { ...environment, CONSUMER: 'ptk-dedup' });
+    for (const options of [
+      { database: {} },
+      { firestore: {} },
+      { store: 'firestore' },
+      { emulator: true },
+    ])
+      checkStoreVariable(options as never, environment);
+  });
 });
 
 test("a handler's context has no members of the engine, on a delivery or a stored retry", async () => {

@@ -277,7 +277,7 @@ describe('dueTimestampOf', () => {
     ['a delay of 0', { inMs: 0 }, 1_767_225_600_000],
     ['a ms from now', { inMs: 1 }, 1_767_225_600_001],
     ['60.5 ms from now, rounded up', { inMs: 60.5 }, 1_767_225_600_061],
-    ['a delay until the end of the year 9999', { inMs: 251_635_075_199_999 }, 253_402_300_799_999],
+    ['the longest delay', { inMs: 999_999_999_999 }, 2_767_225_599_999],
   ])('takes %s', (_, when, atMs) => {
     expect(dueTimestampOf(when, nowMs)).toBe(atMs);
   });

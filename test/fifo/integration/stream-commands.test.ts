@@ -158,7 +158,10 @@ describe('a message that is skipped', () => {
 
   test('needs no dead-letter topic if it has not arrived', async () => {
     const ptk = await connectedAnew({ create: false });
-    await ptk.streams.reset('billing', 's', { epoch: 1, to: 0 });
+    const reset = () => ptk.streams.reset('billing', 's', { epoch: 1, to: 0 });
+    await expect(reset()).rejects.toThrow('does not know the consumer billing');
+    await createSubscription(ptk, 'billing');
+    await reset();
     expect(await ptk.streams.skip('billing', 's', 1)).toMatchObject({
       kind: 'done',
       status: { last: 1 },

@@ -1,7 +1,6 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import type { Delivered, Outgoing } from '../../../src/runtime/context/message.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 
 const time = manualTime(Date.UTC(2031, 0, 1));
@@ -123,22 +122,26 @@ test('a message delayed again with its received attributes runs again and counts
   expect(counts).toEqual(['1', '2', '3']);
 });
 
-test('a handler that delays its own message under the same key is told that the copy will be a duplicate', async () => {
-  const warn = vi.fn();
-  const ptk = await connectedAnew({ log: { ...silentLog, warn } });
-  const warnings: number[] = [];
-  await ptk.subscribe('orders', async ({ key, data }) => {
-    for (const [topic, copyKey] of [
-      ['mails', key],
-      ['orders', 'other'],
-      ['orders', key],
-    ] as const) {
-      await ptk.publish(topic, { key: copyKey, data, delayMs: 60_000 });
-      warnings.push(
-        warn.mock.calls.filter(([, text]) => text.includes('return retry({ delayMs })')).length,
-      );
-    }
+test('a handler cannot delay its message under its key, but its publisher can repeat its call', async () => {
+  const ptk = await connectedAnew();
+  const copy = (topic: string, key: string) =>
+    ptk.publish(topic, { key, text: 'a', delayMs: 60_000 }).then(
+      () => 'accepted',
+      (error: Error) => error.message,
+    );
+  const copied = Promise.withResolvers<string[]>();
+  const ended = Promise.withResolvers<void>();
+  await ptk.subscribe('orders', async ({ key }) => {
+    copied.resolve([
+      await copy('mails', key),
+      await copy('orders', 'b'),
+      await copy('orders', key),
+    ]);
+    await ended.promise;
   });
   await ptk.publish('orders', { key: 'a', text: 'a' });
-  await expect.poll(() => warnings).toEqual([0, 0, 1]);
+  const outcomes = [...(await copied.promise), await copy('orders', 'a')];
+  ended.resolve();
+  const refusal = expect.stringContaining('return retry({ delayMs })');
+  expect(outcomes).toEqual(['accepted', 'accepted', refusal, 'accepted']);
 });
