@@ -1,3 +1,4 @@
+import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { isTimeAsDelay } from '../../shared/core/due.ts';
 import { malformed } from '../../shared/core/errors.ts';
 import {
@@ -11,14 +12,12 @@ import { removedInstructionsOf } from '../../shared/delay/attributes.ts';
 
 type Attributes = Message['attributes'];
 
-/** Bounded, because other publishers choose the names. */
-const maxNames = 1_000;
-
 /**
- * The names of the received attributes that `publish` would refuse, the latest last. They are shared
+ * The names of the received attributes that `publish` would refuse. They are shared
  * by all connections, because a program may copy attributes, and pass them on later or elsewhere.
+ * The cache is bounded, because other publishers choose the names.
  */
-const receivedNames = new Set<string>();
+const receivedNames = new BoundedCache<string, true>(1_000);
 
 const lacksPosition = (attributes: Attributes): boolean =>
   attribute.stream in attributes && !positionOf({ attributes }).stream;
@@ -30,14 +29,7 @@ export function noteReceived(attributes: Attributes): void {
     ...removedInstructionsOf(attributes).map(({ name }) => name),
     ...(lacksPosition(attributes) ? [attribute.stream] : []),
   ];
-  for (const name of names) {
-    receivedNames.delete(name);
-    receivedNames.add(name);
-  }
-  for (const oldest of receivedNames) {
-    if (receivedNames.size <= maxNames) break;
-    receivedNames.delete(oldest);
-  }
+  for (const name of names) receivedNames.set(name, true);
 }
 
 /**

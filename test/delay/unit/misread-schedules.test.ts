@@ -115,7 +115,7 @@ test('a stored schedule that a call would refuse still recurs, and can be resche
   const stored = await ledger.get(ledgerKeyOf('a'));
   if (!stored) throw new Error('the schedule is not stored');
   const recurrence = { cron: '0 0 9 ? * 2-6', timeZone: 'BST' };
-  await ledger.put(ledgerKeyOf('a'), { ...stored.record, recurrence }, stored.version);
+  await ledger.put(ledgerKeyOf('a'), { ...stored.record, recurrence }, stored.version, 'forever');
   await delays.reschedule('a', system.clock.nowMs());
   await release(task(0));
   expect(topics).toHaveLength(1);
