@@ -4,6 +4,7 @@ import { defaultDelayId } from '../runtime/context/prepare.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
+import { refuseInsideTransaction } from '../shared/core/open-transaction.ts';
 import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
 import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
 import { unmatchedCall, wasScheduled } from '../shared/delay/decide-id-warnings.ts';
@@ -53,6 +54,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transa
     cancel: (id: string, how?: unknown) =>
       whileOpen(() => {
         const transaction = cancelTransactionIn<Transaction>(how);
+        if (transaction === undefined) refuseInsideTransaction('delays.cancel');
         if (!transaction) return cancelNow(id);
         return resolvingRollback(cancelWithin(transaction, id), () => 'cancelled' as const);
       }),

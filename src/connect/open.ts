@@ -20,7 +20,7 @@ import { invalid } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
-import { checkedConnect } from './options.ts';
+import { checkedConnect, checkStoreVariable } from './options.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 /** The calls of a runtime that the test helpers replace. */
@@ -56,6 +56,7 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
   { replace, clients, topicSchedule, afterClose }: OpenParts = {},
 ): Promise<Toolkit<Transaction>> {
   const options = checkedConnect(unchecked);
+  checkStoreVariable(options, given);
   const own =
     options.emulator === true
       ? await (await import('../console/emulator.ts')).startEmulator()
@@ -144,11 +145,6 @@ export async function loadConnect(replace?: OpenParts['replace'], needsFirestore
       firestore,
       loadSchemaValidators: () => import('../shared/core/schemas/validator.ts'),
     });
-    if (environment.STORE?.trim() === 'postgres' && config.database !== 'postgres')
-      runtime.log.warn(
-        {},
-        'STORE=postgres has no effect on connect, which uses Firestore; pass database: postgres(pool)',
-      );
     runtime.joinSettling();
     if (emulator) databasesOf(emulator).set(config.projectId, database);
     // The store is that of `database`, or else Firestore's, which is the default of `Transaction`.

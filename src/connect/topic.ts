@@ -137,7 +137,9 @@ export function topicCallOf<Transaction>(
             publishShape,
             { ...connectOptionHints, ...delayHints },
           );
-          const transaction = transactionIn({ transaction: within as Transaction | false | undefined });
+          const transaction = transactionIn({
+            transaction: within as Transaction | false | undefined,
+          });
           const shared = ['key', 'id'].find((option) => option in head);
           if (shared && isList && values.length > 1)
             throw invalid(

@@ -2,7 +2,6 @@ import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
 import { withTimeout } from '../../shared/core/time.ts';
-import { warnOfRemovedInstructions } from '../../shared/delay/attributes.ts';
 import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
 import { createBatchPublisher, sendInOrder } from '../../shared/outbox/batch-publisher.ts';
 import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order.ts';
@@ -178,7 +177,6 @@ export function createPublishing<Transaction>(
     refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
     for (const one of messages) {
       orderingKeys.check(one, false);
-      if (one.delay) warnOfRemovedInstructions(log, one.draft);
     }
     const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic, 'publish');
@@ -199,19 +197,6 @@ export function createPublishing<Transaction>(
     return (failure ? [failure] : inList).map(publishedOf);
   };
 
-  let hasWarnedOfCopy = false;
-  const warnIfOwnCopy = (one: Prepared): Prepared => {
-    const { key, topic } = one.unnumbered;
-    if (!one.delay || hasWarnedOfCopy || !context.forwarding.isHandling(key, topic)) return one;
-    hasWarnedOfCopy = true;
-    const fix = 'to run it again later, return retry({ delayMs }) from the handler';
-    log.warn(
-      { key, topic },
-      `a message that is being handled was delayed again under its key, so the copy will be a duplicate; ${fix}`,
-    );
-    return one;
-  };
-
   /**
    * @param given a promise while the messages are being validated; the call keeps its place among
    * the others meanwhile
@@ -223,7 +208,7 @@ export function createPublishing<Transaction>(
   ): Promise<Published[]> => {
     checkTopicName(topic);
     const prepare = (list: readonly Outgoing[]) =>
-      list.map((one) => warnIfOwnCopy(prepareMessage(context, topic, one, Boolean(transaction))));
+      list.map((one) => prepareMessage(context, topic, one, Boolean(transaction)));
     // Before the first await: the caller may reuse its buffers and objects as soon as the call
     // returns.
     // Protection: publish copies its messages before it returns.

@@ -2,7 +2,6 @@ import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, failOwnCall, rethrowUnless } from '../../shared/core/errors.ts';
 import { attribute, type SequenceRef } from '../../shared/core/message.ts';
 import { resolvingRollback } from '../../shared/core/rolled-back.ts';
-import { warnOfRemovedInstructions } from '../../shared/delay/attributes.ts';
 import { keptSequenceOf } from '../../shared/delay/decide.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import {
@@ -176,7 +175,6 @@ export function createTransactionWriter<Transaction>(
   ): Promise<Published[]> => {
     for (const one of group) {
       orderingKeys.check(one, true);
-      if (one.delay) warnOfRemovedInstructions(context.log, one.draft);
     }
     await resources.topic(topic, 'publish');
     const [refusal] = (await checkSchema(group.map(({ unnumbered }) => unnumbered))).values();

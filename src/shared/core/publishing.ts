@@ -1,4 +1,4 @@
-import { dueOf, dueTimestampOf } from './due.ts';
+import { dueOf, dueTimestampOf, refuseTimeAsDelay } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
 import { warnOfIgnored } from './ignored-members.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
@@ -128,6 +128,7 @@ function dueAttributes(
     const waitMs = Math.ceil(delayMs);
     if (waitMs < 0)
       throw malformed(`${attribute.delayMs} is "${waitMs}"; delayMs must be a number of ms from 0`);
+    refuseTimeAsDelay(waitMs, 'delayMs', 'deliverAtMs');
     return { [attribute.delayMs]: String(waitMs) };
   }
   if (deliverAtMs === undefined) return {};

@@ -61,10 +61,7 @@ test("a dead letter is published although the service rejects 31 days of retenti
   expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining('7 days'));
 });
 
-test('STORE=postgres without the database option gets a warning', async () => {
-  const warn = vi.fn();
+test('STORE=postgres without the database option is refused', async () => {
   const environment = { ...emulator().env, GOOGLE_CLOUD_PROJECT: 'shop', STORE: 'postgres' };
-  const ptk = await openToolkit({ log: { ...silentLog, warn } }, environment);
-  await ptk.close();
-  expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('pass database'));
+  await expect(openToolkit({}, environment)).rejects.toThrow('pass database');
 });

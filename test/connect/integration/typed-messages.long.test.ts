@@ -4,7 +4,6 @@ import { describe, expect, test } from 'vitest';
 import { z } from 'zod';
 import { billOrders } from '../../../examples/typed-topic.ts';
 import type { Delivered, StandardSchema, Toolkit } from '../../../src/entry/index.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
@@ -142,25 +141,14 @@ describe('a typed topic', () => {
     await expect.poll(() => got).toEqual([['paid', 1]]);
   });
 
-  test.each(['stream', 'key'])(
-    'keeps the derived %s despite null, and warns once',
-    async (name) => {
-      const warnings: string[] = [];
-      const ptk = await connectedAnew({
-        log: { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) },
-      });
-      await createSubscription(ptk, 'orders');
-      await ptk.topic('orders').publish('no functions', { [name]: null });
-      expect(warnings).toEqual([]);
-      const orders = ptk.topic('orders', { key: String, stream: () => 'order-17' });
-      for (const n of [1, 2])
-        expect(await orders.publish(n, { [name]: null })).toMatchObject({
-          key: `${n}`,
-          sequence: n,
-        });
-      expect(warnings).toEqual([expect.stringContaining(`${name}: null has no effect`)]);
-    },
-  );
+  test.each(['stream', 'key'])('refuses %s: null if the topic derives it', async (name) => {
+    const ptk = await connectedAnew();
+    await createSubscription(ptk, 'orders');
+    await ptk.topic('orders').publish('no functions', { [name]: null });
+    const orders = ptk.topic('orders', { key: String, stream: () => 'order-17' });
+    for (const call of [orders.publish, orders.message])
+      await expect(call(1, { [name]: null })).rejects.toThrow(`${name}: null does not turn off`);
+  });
 
   test('send takes its messages, and an invalid value fails the attempt', async () => {
     const ptk = await connectedAnew();
