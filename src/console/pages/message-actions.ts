@@ -1,5 +1,5 @@
 import { type Failure, malformed } from '../../shared/core/errors.ts';
-import { isNestedDeeper } from '../../shared/core/json.ts';
+import { isNestedDeeper, withBigints } from '../../shared/core/json.ts';
 import { failureDetails } from '../view/failure.ts';
 import type { Fields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
@@ -50,7 +50,7 @@ const showBody: Action = async (view, form) => {
   if (body.kind === 'result')
     return {
       kind: 'done',
-      text: html`<b>Result</b><pre>${JSON.stringify(body.value, null, 2)}</pre>`,
+      text: html`<b>Result</b><pre>${JSON.stringify(body.value, withBigints, 2)}</pre>`,
       about,
     };
   const attributes = Object.entries(body.attributes ?? {});

@@ -1,4 +1,4 @@
-import { reasonOf } from './schema-reasons.ts';
+import { type Declared, reasonOf } from './schema-reasons.ts';
 import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
 
 // Reports where a value violates a schema without quoting the value. A path may quote the value: the
@@ -23,8 +23,8 @@ export function describeIssues(
   issues: readonly SchemaIssue[],
   value: unknown,
 ): Invalid {
-  const isShown = nameTestOf(schema);
-  const byPath = [...Map.groupBy(issues, ({ path = [] }) => pathOf(path, value, isShown))];
+  const declared = declarations.getOrInsertComputed(schema, declaredBy);
+  const byPath = [...Map.groupBy(issues, ({ path = [] }) => pathOf(path, value, declared.isName))];
   const listed = byPath.slice(0, maxPaths);
   const more = byPath.length > maxPaths ? ` and ${byPath.length - maxPaths} more` : '';
   const listOf = (texts: readonly string[]): string => `${texts.join(', ') || '$'}${more}`;
@@ -33,7 +33,7 @@ export function describeIssues(
     explain: () =>
       listOf(
         listed.map(([path, [issue]]) => {
-          const reason = issue && reasonOf(issue, value, isShown);
+          const reason = issue && reasonOf(issue, value, declared);
           return reason ? `${path} (${reason})` : path;
         }),
       ),
@@ -56,7 +56,7 @@ function pathOf(path: NonNullable<SchemaIssue['path']>, value: unknown, isShown:
 
 type NameTest = (name: string) => boolean;
 
-const nameTests = new WeakMap<StandardSchema, NameTest>();
+const declarations = new WeakMap<StandardSchema, Declared>();
 
 /**
  * For a schema that does not reveal its names: a short word in camel or snake case, which rules out
@@ -64,14 +64,10 @@ const nameTests = new WeakMap<StandardSchema, NameTest>();
  */
 const looksLikeField: NameTest = (name) => /^[a-z][a-zA-Z_]{0,31}$/.test(name);
 
-function nameTestOf(schema: StandardSchema): NameTest {
-  const known = nameTests.get(schema);
-  if (known) return known;
+function declaredBy(schema: StandardSchema): Declared {
   const definitions = definitionsOf(schema);
-  const names = namesIn(definitions);
-  const test = definitions.length === 0 ? looksLikeField : (name: string) => names.has(name);
-  nameTests.set(schema, test);
-  return test;
+  const { names, texts } = contentsOf(definitions);
+  return { isName: definitions.length === 0 ? looksLikeField : (name) => names.has(name), texts };
 }
 
 /**
@@ -97,9 +93,9 @@ const maxNodes = 20_000;
 
 /**
  * The property names in definitions: the keys of Zod's `shape`, Valibot's `entries` and JSON
- * Schema's `properties`, and ArkType's `key`.
+ * Schema's `properties`, and ArkType's `key`. `texts` are all strings among their values.
  */
-function namesIn(definitions: readonly unknown[]): ReadonlySet<string> {
+function contentsOf(definitions: readonly unknown[]) {
   const names = new Set<string>();
   const nodes = new Set(definitions);
   for (const node of nodes) {
@@ -107,7 +103,7 @@ function namesIn(definitions: readonly unknown[]): ReadonlySet<string> {
     if (Object(node) !== node) continue;
     for (const child of orNothing(() => childrenOf(Object(node), names)) ?? []) nodes.add(child);
   }
-  return names;
+  return { names, texts: new Set(nodes.values().filter((node) => typeof node === 'string')) };
 }
 
 /** Adds the names that a node declares. @returns what it contains */

@@ -8,7 +8,6 @@ import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order
 import { inStreamOfTopic, type Unnumbered } from '../../shared/outbox/decide.ts';
 import { createLimiter } from '../../shared/outbox/limiter.ts';
 import { FreedStreamError, OtherTopicError } from '../../shared/outbox/numbering.ts';
-import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
 import {
   createRuntimeSequencer,
   type Sequenced,
@@ -18,8 +17,15 @@ import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Outgoing, Published } from '../context/message.ts';
-import { type Prepared, prepareMessage, refuseSameId } from '../context/prepare.ts';
+import { type Prepared, prepareMessage } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
+import {
+  failInTransaction,
+  failList,
+  type PublishOutcome,
+  prepareList,
+  resultsOf,
+} from './list-errors.ts';
 import { createOrderingKeys } from './ordering-keys.ts';
 import { keepRejectedOf } from './rejected.ts';
 import { createSchemaCheck } from './schemas.ts';
@@ -174,7 +180,6 @@ export function createPublishing<Transaction>(
     topic: string,
     messages: readonly Prepared[],
   ): Promise<Published[]> => {
-    refuseSameId(messages.flatMap(({ delay }) => delay ?? []));
     for (const one of messages) {
       orderingKeys.check(one, false);
     }
@@ -189,12 +194,11 @@ export function createPublishing<Transaction>(
       );
       group.forEach((one, index) => void outcomes.set(one, settled[index]));
     });
-    await Promise.all([checked, ...steps]);
-    const inList = messages.map((one) => outcomes.get(one));
-    // A retryable error takes precedence: after any other error, the caller may assume that the
-    // rest was published.
-    const failure = inList.find(isRetryable);
-    return (failure ? [failure] : inList).map(publishedOf);
+    await Promise.all([checked.catch((error) => failList(error, messages)), ...steps]);
+    return resultsOf(
+      messages,
+      messages.map((one) => outcomes.get(one)),
+    );
   };
 
   /**
@@ -208,12 +212,15 @@ export function createPublishing<Transaction>(
   ): Promise<Published[]> => {
     checkTopicName(topic);
     const prepare = (list: readonly Outgoing[]) =>
-      list.map((one) => prepareMessage(context, topic, one, Boolean(transaction)));
+      prepareList(list, (one) => prepareMessage(context, topic, one, Boolean(transaction)));
     // Before the first await: the caller may reuse its buffers and objects as soon as the call
     // returns.
     // Protection: publish copies its messages before it returns.
     const messages = given instanceof Promise ? given.then(prepare) : prepare(given);
-    if (transaction) return writer.publish(transaction, topic, messages);
+    if (transaction)
+      return writer
+        .publish(transaction, topic, messages)
+        .catch((error) => failInTransaction(error, messages));
     return inStartOrder(fullTopicName(topic, projectId), messages, (group) =>
       tracing.sending(group, (traced) => publishOutside(topic, traced)),
     );
@@ -230,16 +237,6 @@ export function createPublishing<Transaction>(
       await (await context.origin.opened())?.settled();
     },
   };
-}
-
-type PublishOutcome = PromiseSettledResult<Published>;
-
-const isRetryable = (outcome: PublishOutcome | undefined): boolean =>
-  outcome?.status === 'rejected' && !isPermanentPublishError(outcome.reason);
-
-function publishedOf(outcome: PublishOutcome | undefined): Published {
-  if (outcome?.status !== 'fulfilled') throw outcome?.reason;
-  return outcome.value;
 }
 
 /**

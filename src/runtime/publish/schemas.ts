@@ -1,5 +1,6 @@
 import { type SchemaRevision, schemaSettingsOf } from '../../shared/backends/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
+import { withSubject } from '../../shared/core/error-subject.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { textWithGrant } from '../../shared/core/grants.ts';
 import { withTimeout } from '../../shared/core/time.ts';
@@ -108,7 +109,7 @@ export function createSchemaCheck({
         const fault = faultOf(one.message.data);
         if (fault === undefined) return [];
         const text = `topic ${one.topic} rejects the message, which violates its schema: ${fault}`;
-        return [[one, new ToolkitError('REFUSED', text)] as const];
+        return [[one, withSubject(new ToolkitError('REFUSED', text), one.message.data)] as const];
       }),
     );
 

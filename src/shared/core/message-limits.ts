@@ -1,5 +1,5 @@
 import { malformed, ToolkitError } from './errors.ts';
-import type { OutgoingMessage } from './message.ts';
+import { attribute, type OutgoingMessage } from './message.ts';
 
 /** The type of a value, for error messages that must not quote the value. */
 export const typeNameOf = (value: unknown): string =>
@@ -104,6 +104,12 @@ export const messageLimits = { attributes: 100, name: 256, value: 1_024, orderin
  */
 const reservedName = /^(?!googclient_)[Gg][Oo]{2}[Gg]/;
 
+/** The fields that the caller wrote, which errors name instead of their attributes. */
+const fieldOfAttribute = new Map<string, string>([
+  [attribute.key, 'key'],
+  [attribute.stream, 'stream'],
+]);
+
 /**
  * Rejects attributes and ordering keys that Pub/Sub would reject at publish time, which may be a
  * year later.
@@ -126,7 +132,7 @@ export function refuseUnpublishable({
     refuseLonger(
       attributes[name] ?? '',
       messageLimits.value,
-      () => `the value of attribute ${shown(name)}`,
+      () => fieldOfAttribute.get(name) ?? `the value of attribute ${shown(name)}`,
     );
   }
   refuseLonger(orderingKey, messageLimits.orderingKey, () => 'the ordering key');

@@ -1,6 +1,8 @@
+import { droppedContentOf } from './dropped-content.ts';
 import { dueOf, dueTimestampOf, refuseTimeAsDelay } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
 import { warnOfIgnored } from './ignored-members.ts';
+import { withBigints } from './json.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
 import {
   bytesOf,
@@ -12,7 +14,7 @@ import {
 import type { System } from './ports.ts';
 
 /** A JSON-serializable value, including objects with a `toJSON` method. */
-export type Json = string | number | boolean | object | null;
+export type Json = string | number | bigint | boolean | object | null;
 
 export type Draft = {
   /** The payload: a string (sent as UTF-8) or binary data, which is copied during the call. */
@@ -140,14 +142,8 @@ function dueAttributes(
 }
 
 /**
- * Other object types lose their contents in JSON (a `Map`, a promise) or change their type (binary
- * data).
- */
-export const plainTypes = new Set(['Object', 'Array', 'Number', 'String', 'Boolean']);
-
-/**
- * Serializes a value, omitting `undefined` properties. Rejects anything else that JSON would
- * silently drop or change.
+ * Serializes a value, omitting `undefined` properties and writing a bigint as an integer. Rejects
+ * anything else that JSON would silently drop or change.
  * @throws MALFORMED_MESSAGE, without quoting the value
  */
 export function jsonTextOf(value: unknown): string {
@@ -155,10 +151,12 @@ export function jsonTextOf(value: unknown): string {
     return JSON.stringify(
       value,
       function (this: Readonly<Record<string, unknown>>, name, shown: unknown) {
-        const fault = faultOf(this[name], shown, Array.isArray(this));
-        if (fault !== undefined)
-          throw malformed(`json holds ${fault}, which JSON cannot represent`);
-        return shown;
+        const given = this[name];
+        // A program's own `BigInt.prototype.toJSON` may round.
+        if (typeof given === 'bigint' && typeof shown === 'number') return withBigints(name, given);
+        const fault = faultOf(given, shown, Array.isArray(this));
+        if (fault !== undefined) throw malformed(`json holds ${fault}`);
+        return withBigints(name, shown);
       },
     );
   } catch (error) {
@@ -172,11 +170,14 @@ export function jsonTextOf(value: unknown): string {
 
 /** @param shown the value after its `toJSON` method, if any, was applied */
 function faultOf(value: unknown, shown: unknown, isInList: boolean): string | undefined {
-  if (shown === undefined) return isInList ? 'a list with undefined in it' : undefined;
+  if (shown === undefined) return isInList ? unfit('a list with undefined in it') : undefined;
   if (typeof shown === 'number')
-    return Number.isFinite(shown) ? undefined : 'a number that is not finite';
-  if (shown === null) return typeNameOf(value) === 'Date' ? 'an invalid Date' : undefined;
-  if (typeof shown === 'string' || typeof shown === 'boolean') return undefined;
-  const type = ArrayBuffer.isView(value) ? typeNameOf(value) : typeNameOf(shown);
-  return plainTypes.has(type) ? undefined : `a value of type ${type}`;
+    return Number.isFinite(shown) ? undefined : unfit('a number that is not finite');
+  if (shown === null) return typeNameOf(value) === 'Date' ? unfit('an invalid Date') : undefined;
+  if (typeof shown === 'object') return droppedContentOf(ArrayBuffer.isView(value) ? value : shown);
+  return typeof shown === 'function' || typeof shown === 'symbol'
+    ? unfit(`a value of type ${typeof shown}`)
+    : undefined;
 }
+
+const unfit = (what: string): string => `${what}, which JSON cannot represent`;

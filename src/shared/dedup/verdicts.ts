@@ -9,6 +9,7 @@ import {
   type Telemetry,
   type Verdict,
 } from '../core/delivery.ts';
+import { droppedContentOf } from '../core/dropped-content.ts';
 import { droppedResend, tombstoneOf, tombstoneOfReceived } from '../core/forwarded-messages.ts';
 import {
   attribute,
@@ -17,8 +18,6 @@ import {
   type OutgoingMessage,
   type SequenceRef,
 } from '../core/message.ts';
-import { typeNameOf } from '../core/message-limits.ts';
-import { plainTypes } from '../core/publishing.ts';
 import {
   type Claim,
   type DedupRecord,
@@ -67,7 +66,7 @@ export type DuplicateParts = {
 /**
  * Encodes a result as a JSON array, to distinguish `undefined` from "not stored". A result is
  * dropped, counted and logged if it exceeds `maxResultBytes` or cannot be serialized (a circular
- * reference, BigInt, function or error).
+ * reference, a function, or an object whose content JSON would drop).
  */
 export function encodeResult(
   {
@@ -88,21 +87,31 @@ export function encodeResult(
 function resultText(value: unknown): string | undefined {
   if (typeof value === 'function' || typeof value === 'symbol') return undefined;
   try {
-    return value === undefined ? '[]' : JSON.stringify([value], refuseEmptied);
+    return value === undefined ? '[]' : JSON.stringify([value], storedFormOf);
   } catch {
     return undefined;
   }
 }
 
 /**
+ * Ends the digits of a bigint, so that a repeat gets the type that the first caller got.
+ * `JSON.stringify` writes no number this way.
+ */
+const bigintEnd = 'e0';
+const hasBigint = /\de0[,\]}]/;
+
+/**
  * JSON turns an error, a map or a `fetch` response into `{}`, which the next caller would mistake
  * for the result.
  */
-function refuseEmptied(_name: string, value: unknown): unknown {
-  if (typeof value === 'object' && value !== null && !plainTypes.has(typeNameOf(value)))
+function storedFormOf(_name: string, value: unknown): unknown {
+  if (typeof value === 'object' && value !== null && droppedContentOf(value))
     throw new TypeError('no JSON');
-  return value;
+  return typeof value === 'bigint' ? JSON.rawJSON(`${value}${bigintEnd}`) : value;
 }
+
+const revived = (_name: string, value: unknown, { source = '' }: { source?: string } = {}) =>
+  source.endsWith(bigintEnd) ? BigInt(source.slice(0, -bigintEnd.length)) : value;
 
 /**
  * Decodes a stored result. If the string did not come from `encodeResult`, the duplicate is still
@@ -110,7 +119,8 @@ function refuseEmptied(_name: string, value: unknown): unknown {
  */
 export function decodeResult(text: string | null): Pick<FirstResult, 'isKept' | 'value'> {
   try {
-    const list: unknown = text === null ? undefined : JSON.parse(text);
+    const list: unknown =
+      text === null ? undefined : JSON.parse(text, hasBigint.test(text) ? revived : undefined);
     if (Array.isArray(list) && list.length <= 1) return { isKept: true, value: list[0] };
   } catch {
     // Treat it as not stored.

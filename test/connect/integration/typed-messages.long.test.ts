@@ -187,7 +187,7 @@ describe('a typed topic', () => {
     const refusals: [() => Promise<unknown>, string][] = [
       [
         () => orders.publish([order('a'), { id: 'b', total: 'x' as never }]),
-        'index 1 of the list does not fit the schema at $.total (Invalid input: expected',
+        'index 1 of the list: the value does not fit the schema at $.total (Invalid input: expected',
       ],
       [
         () => orders.publish([order('a'), order('b')], { key: 'k' } as never),

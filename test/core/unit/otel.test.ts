@@ -113,7 +113,7 @@ describe('dedup metrics in OpenTelemetry', () => {
     })(keyed('m1'), context());
     const keeping = worker({ replay: async () => {}, options: { maxResultBytes: 10 } });
     await keeping(async () => secret)(testMessage({ messageId: 'm2' }), context());
-    await keeping(async () => 1n)(testMessage({ messageId: 'm3' }), context());
+    await keeping(async () => new Map())(testMessage({ messageId: 'm3' }), context());
     expect(withoutStore(await counts())).toEqual({
       'ptk.dedup.handled{processed}': 3,
       'ptk.dedup.record_lost{}': 1,

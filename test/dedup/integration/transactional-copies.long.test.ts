@@ -139,7 +139,7 @@ describe('copies of one message at a transactional handler', () => {
     const replayed: unknown[] = [];
     const layer = layerOn(db, {
       replay: async (_, first) => void replayed.push([first.isKept, first.value]),
-    })(async () => 7n);
+    })(async () => new Map());
     expect([await layer(message, context()), await layer(message, context())]).toEqual([
       ack('processed'),
       ack('duplicate'),

@@ -33,12 +33,17 @@ describe('the result of the first run', () => {
     expect(await worker()('k', work)).toStrictEqual({ at: '1970-01-01T00:00:00.000Z', odd: null });
   });
 
+  test('a repeated call gets bigints and large numbers with their types', async () => {
+    const { worker } = idempotentWorkers();
+    const result = { small: 7n, id: -40817810099910005n, large: [2 ** 60, 1e100], text: '7e0,' };
+    await worker()('k', working(result));
+    expect(await worker()('k', working())).toStrictEqual(result);
+  });
+
   const circle: { self?: unknown } = {};
   circle.self = circle;
   test.each<[string, unknown, string]>([
     ['a circular object', circle, 'form'],
-    ['a BigInt', 7n, 'form'],
-    ['a nested BigInt', { id: 7n }, 'form'],
     ['a function', () => 1, 'form'],
     ['a symbol', Symbol('x'), 'form'],
     ['a nested error', { failed: new RangeError('x') }, 'form'],
@@ -83,7 +88,7 @@ test('each outcome is counted', async () => {
   await idempotent('a', working(1));
   await idempotent('a', working(1), 'other').catch(() => {});
   await idempotent('b', working(new Error('boom'))).catch(() => {});
-  await idempotent('c', working(7n));
+  await idempotent('c', working(new Map()));
   expect(counted()).toEqual([
     'ptk.dedup.handled processed',
     'ptk.dedup.duplicates redelivery',

@@ -59,7 +59,6 @@ describe('the result of the first run', () => {
   test.each([
     ['of 1.2 MB', 'x'.repeat(1_200_000), 'size'],
     ['that is circular', circle, 'form'],
-    ['that is a BigInt', 7n, 'form'],
     ['that is a function', () => 7, 'form'],
   ])('%s is dropped with a warning, and the message is done', async (_, value, reason) => {
     const { deliver, seen, meter, logged } = replayed(900_000);

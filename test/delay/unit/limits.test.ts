@@ -43,7 +43,7 @@ const limits: [
     { key: 'k'.repeat(1_024) },
     { key: 'k'.repeat(2_000) },
     'MESSAGE_TOO_LARGE',
-    'the value of attribute ptk-key takes 2000 bytes; at most 1024 are allowed',
+    'key takes 2000 bytes; at most 1024 are allowed',
   ],
   [
     'an ordering key',

@@ -120,7 +120,7 @@ describe.concurrent('publishWithin', () => {
       draft('k', { topic: 'u' }),
       'stream s is numbered for topic t, not u',
     ],
-    ['with an empty stream', draft('k', { stream: '' }), 'ptk-stream is empty'],
+    ['with an empty stream', draft('k', { stream: '' }), 'stream is empty'],
     [
       'with a stream of 2,000 characters',
       draft('k', { stream: 'x'.repeat(2_000) }),

@@ -67,7 +67,7 @@ const good = { key: 'k', stream: 's', topic: 't', data: 'x' };
 const bad: [string, object, string][] = [
   ['an object as data', { data: { id: 17 } }, 'data is of type Object'],
   ['no body', { data: undefined }, 'data is of type undefined'],
-  ['a BigInt as json', { data: undefined, json: 17n }, 'json holds a value of type bigint'],
+  ['a symbol as json', { data: undefined, json: Symbol() }, 'json holds a value of type symbol'],
   ['a non-string attribute', { attributes: { total: 17 } }, 'attributes.total is of type number'],
   ['a non-string ordering key', { orderingKey: 17 }, 'orderingKey is of type number'],
 ];

@@ -4,7 +4,7 @@
  */
 
 import protobuf, { type Field, type Type } from 'protobufjs';
-import { isNestedDeeper, isObject, maxJsonLevels } from '../json.ts';
+import { isObject } from '../json.ts';
 
 /** JSON that does not fit its message type. It names the field but never its value. */
 export class MappingError extends Error {}
@@ -223,20 +223,4 @@ function bytesIn(path: string, json: unknown): Buffer {
   if (!/^[A-Za-z0-9+/_-]*={0,2}$/.test(text) || text.replace(/=+$/, '').length % 4 === 1)
     throw new MappingError(`${path} is not valid base64`);
   return Buffer.from(text, 'base64');
-}
-
-/**
- * Like `JSON.parse`, but an integer that a double would round becomes a bigint.
- * @throws SyntaxError, MappingError
- */
-export function parseExactly(text: string): unknown {
-  if (isNestedDeeper(text, maxJsonLevels))
-    throw new MappingError(`it is nested deeper than ${maxJsonLevels} levels`);
-  return JSON.parse(
-    text,
-    (_, value: unknown, { source = '' }: { readonly source?: string } = {}) =>
-      typeof value === 'number' && !Number.isSafeInteger(value) && /^-?\d{16,20}$/.test(source)
-        ? BigInt(source)
-        : value,
-  );
 }

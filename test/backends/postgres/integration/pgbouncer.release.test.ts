@@ -2,6 +2,7 @@ import type { PoolClient } from 'pg';
 import { afterAll, describe, expect, inject, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../../../src/connect/api.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
+import type { Outgoing } from '../../../../src/runtime/context/message.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { dropSchemas, newPool, testPool } from '../../../support/databases/postgres-schemas.ts';
@@ -62,10 +63,7 @@ describe.each([true, false])('behind PgBouncer in transaction mode, with listen:
     const plain = upTo(5).map((n) => ({ key: `plain ${n}`, text: 'x' }));
     const inStream = (stream: string) =>
       upTo(10).map((n) => ({ key: `${stream} ${n}`, stream, text: 'x' }));
-    const publishIn = async (
-      end: 'COMMIT' | 'ROLLBACK',
-      messages: Parameters<typeof publisher.publish>[1],
-    ) => {
+    const publishIn = async (end: 'COMMIT' | 'ROLLBACK', messages: readonly Outgoing[]) => {
       const transaction = await pool.connect();
       await transaction.query('BEGIN');
       for (const message of messages) await publisher.publish('orders', message, { transaction });
