@@ -1,7 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
-import { parseExactly } from '../../shared/core/json.ts';
+import { parseExactly } from '../../shared/core/schemas/proto-json.ts';
 import { detailsAsJson } from '../core/error-info.ts';
 import {
   invalidArgument,

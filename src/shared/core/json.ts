@@ -46,63 +46,85 @@ export function parseExactly(text: string): unknown {
   if (isNestedDeeper(text, maxJsonLevels))
     throw new RangeError(`it is nested deeper than ${maxJsonLevels} levels`);
   const value = parseIfSafe(text);
-  return value === undefined ? parseAgain(text) : value;
+  return value === undefined ? parseMarked(text) : value;
 }
-
-/** A function of its own, so that its value is garbage while the text is parsed again. */
-function parseIfSafe(text: string): unknown {
-  const value: unknown = JSON.parse(text);
-  return hasUnsafeNumber(value) ? undefined : value;
-}
-
-/** Every body takes this path. Searching the text would cost more, above all for long decimals. */
-function hasUnsafeNumber(root: unknown): boolean {
-  if (typeof root !== 'object') return isUnsafe(root);
-  const open: Container[] = [];
-  const check = (value: unknown) => {
-    if (typeof value === 'object' && value !== null) open.push(value as Container);
-    return isUnsafe(value);
-  };
-  for (let node = root as Container | undefined; node; node = open.pop())
-    if (Array.isArray(node)) {
-      for (let at = 0; at < node.length; at++) if (check(node[at])) return true;
-    } else for (const name in node) if (check(node[name])) return true;
-  return false;
-}
-
-type Container = Record<string | number, unknown>;
 
 const isUnsafe = (value: unknown): boolean =>
   typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
 
 /**
- * Passes the unsafe integers of valid JSON through `JSON.parse` as marked strings. A reviver would
- * see their digits too, but it is recursive, and takes up to 90 times as long.
+ * Searches the value, because searching the text costs more, above all for long decimals. It is a
+ * function of its own, so that the value is garbage while the text is parsed again.
  */
-function parseAgain(text: string): unknown {
+function parseIfSafe(text: string): unknown {
+  const value: unknown = JSON.parse(text);
+  return someLeaf([value], isUnsafe) ? undefined : value;
+}
+
+/**
+ * Passes the unsafe integers of valid JSON through `JSON.parse` as marked strings. A reviver would
+ * see their digits too, but it overflows the stack, and takes up to 90 times as long.
+ */
+function parseMarked(text: string): unknown {
   // No text contains its own hash.
   const mark = hash('sha256', text, 'base64url').slice(0, 16);
+  const root = [JSON.parse(withMarkedIntegers(text, mark))];
+  someLeaf(root, (value, parent, name) => {
+    if (typeof value === 'string' && value.startsWith(mark))
+      Reflect.set(parent, name, BigInt(value.slice(mark.length)));
+    return false;
+  });
+  return root[0];
+}
+
+function withMarkedIntegers(text: string, mark: string): string {
   const quoteOrInteger = /"|(?<![\d.eE+-])-?\d{16}\d*(?![\d.eE])/g;
-  let [marked, copied] = ['', 0];
+  const pieces: string[] = [];
+  let copied = 0;
   for (let found = quoteOrInteger.exec(text); found; found = quoteOrInteger.exec(text)) {
     const { 0: token, index } = found;
     if (token === '"') quoteOrInteger.lastIndex = endOfString(text, index) + 1;
     else if (isUnsafe(Number(token))) {
-      marked += `${text.slice(copied, index)}"${mark}${token}"`;
+      pieces.push(text.slice(copied, index), '"', mark, token, '"');
       copied = index + token.length;
     }
   }
-  const root = { value: JSON.parse(marked + text.slice(copied)) };
-  const open: Container[] = [root];
-  for (let node = open.pop(); node; node = open.pop())
-    for (const name of Array.isArray(node) ? node.keys() : Object.keys(node)) {
-      const value = node[name];
-      if (typeof value === 'object' && value !== null) open.push(value as Container);
-      else if (typeof value === 'string' && value.startsWith(mark))
-        node[name] = BigInt(value.slice(mark.length));
-    }
-  return root.value;
+  return pieces.join('') + text.slice(copied);
 }
+
+type LeafTest = (value: unknown, parent: object, name: string | number) => boolean;
+
+/** Whether a value that is no array or object passes the test, at any depth. */
+function someLeaf(root: object, test: LeafTest): boolean {
+  const deferred = [root];
+  for (let node = deferred.pop(); node; node = deferred.pop())
+    if (someBelow(node, test, 100, deferred)) return true;
+  return false;
+}
+
+/** Defers what is more than `levels` below the node, so that the stack cannot overflow. */
+function someBelow(node: object, test: LeafTest, levels: number, deferred: object[]): boolean {
+  if (levels === 0) deferred.push(node);
+  else if (Array.isArray(node))
+    for (let at = 0; at < node.length; at++) {
+      const value: unknown = node[at];
+      if (isNode(value) ? someBelow(value, test, levels - 1, deferred) : test(value, node, at))
+        return true;
+    }
+  else
+    for (const name in node) {
+      const value: unknown = node[name as keyof object];
+      if (
+        isNode(value)
+          ? Object.hasOwn(node, name) && someBelow(value, test, levels - 1, deferred)
+          : test(value, node, name)
+      )
+        return true;
+    }
+  return false;
+}
+
+const isNode = (value: unknown): value is object => typeof value === 'object' && value !== null;
 
 /** A replacer for `JSON.stringify` that writes a bigint as an integer. */
 export const withBigints = (_name: string, value: unknown): unknown =>

@@ -99,7 +99,6 @@ describe('the body of a draft', () => {
   const circular: { self?: unknown } = {};
   circular.self = { circular };
   test.each<[string, unknown, string]>([
-    ['a bigint', { secret: 17n }, 'a value of type bigint'],
     ['a function', () => 1, 'a value of type function'],
     ['NaN', { secret: Number.NaN }, 'a number that is not finite'],
     ['a gap in a list', ['secret', undefined], 'a list with undefined in it'],

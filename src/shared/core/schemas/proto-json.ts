@@ -6,6 +6,9 @@
 import protobuf, { type Field, type Type } from 'protobufjs';
 import { isObject } from '../json.ts';
 
+/** The mapping needs every digit of a 64-bit integer. */
+export { parseExactly } from '../json.ts';
+
 /** JSON that does not fit its message type. It names the field but never its value. */
 export class MappingError extends Error {}
 

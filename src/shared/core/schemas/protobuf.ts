@@ -1,7 +1,6 @@
 import protobuf from 'protobufjs';
-import { parseExactly } from '../json.ts';
 import { doubting, type Language } from './language.ts';
-import { messageIn } from './proto-json.ts';
+import { messageIn, parseExactly } from './proto-json.ts';
 import { checkBinary } from './protobuf-binary.ts';
 
 const isOfExtension = /the unknown field "\[/;
