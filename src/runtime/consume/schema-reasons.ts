@@ -7,11 +7,11 @@ const shortestMasked = 3;
 /** How the libraries end a message with the value. The name of a type may stay. */
 const quotingEnds = [
   // Zod 3 and Valibot
-  /(?:[,:]| but) received (?!(?:undefined|null|string|number|boolean|object|array)$).*/is,
+  /(?:[,:]| but) received (?!(?:undefined|null|string|number|bigint|boolean|object|array)$).*/is,
   // Zod
   /(?<=^Unrecognized key[^:]{0,20}):.*/s,
   // ArkType
-  / \(was (?!(?:missing|null|boolean|an? (?:string|number|object))\)$).*/s,
+  / \(was (?!(?:missing|null|boolean|an? (?:string|number|bigint|object))\)$).*/s,
   // Effect and Yup
   /, (?:actual|got|but the final value was)\b.*/s,
 ];

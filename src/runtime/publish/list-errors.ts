@@ -1,6 +1,7 @@
 import { subjectOf } from '../../shared/core/error-subject.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { attribute } from '../../shared/core/message.ts';
+import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { isPermanentPublishError } from '../../shared/outbox/publishing.ts';
 import type { Outgoing, Published } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
@@ -61,15 +62,18 @@ export function prepareList(
   given: readonly Outgoing[],
   prepare: (one: Outgoing) => Prepared,
 ): Listed[] {
-  const ids = new Set<string>();
-  const listed = (one: Outgoing): Listed => {
-    const prepared = prepare(one);
-    const id = prepared.delay?.id;
-    if (id !== undefined && ids.has(id))
+  const ledgerKeys = new Set<string>();
+  const addId = (id: string) => {
+    const ledgerKey = ledgerKeyOf(id);
+    if (ledgerKeys.has(ledgerKey))
       throw malformed(
         `two delayed messages in the same call have the id ${JSON.stringify(id.slice(0, 100))}; each needs a different id`,
       );
-    if (id !== undefined) ids.add(id);
+    ledgerKeys.add(ledgerKey);
+  };
+  const listed = (one: Outgoing): Listed => {
+    const prepared = prepare(one);
+    if (prepared.delay) addId(prepared.delay.id);
     return { ...prepared, hasOwnKey: prepared.unnumbered.key === ownKeyOf(one) };
   };
   return mapList(given, listed, ownKeyOf);

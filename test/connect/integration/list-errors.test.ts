@@ -33,6 +33,7 @@ test('an invalid message is named by its position and key, in and outside a tran
     [{ key: '' }, ': the key of the message is empty'],
     [{ key: 'k'.repeat(2_000) }, ` (key "${'k'.repeat(100)}"): key takes 2000 bytes`],
     [{ json: { amount: Number.NaN } }, ' (key "c"): json holds a number that is not finite'],
+    [{ id: '', delayMs: 60_000 }, ' (key "c"): the delay id must be'],
     [{ id: 'taken', delayMs: 60_000 }, ' (key "c"): two delayed messages'],
   ];
   for (const [last, text] of cases)

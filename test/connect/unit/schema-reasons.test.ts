@@ -30,6 +30,10 @@ test.each<[string, StandardSchema]>([
   expect(reason).not.toContain('Usage');
 });
 
+test('the error says that a large integer is a bigint', async () => {
+  expect(await reasonFor(z.number(), 2n ** 60n)).toContain('expected number, received bigint');
+});
+
 test.each(['Ada Lovelace', 40817810099910004n])(
   'a custom message cannot quote %s',
   async (value) => {
