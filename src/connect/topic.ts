@@ -2,8 +2,10 @@ import type { Invalid } from '../runtime/consume/schema-paths.ts';
 import { schemaRule, validated } from '../runtime/consume/validation.ts';
 import type { Outgoing } from '../runtime/context/message.ts';
 import { checkTopicName } from '../runtime/context/resources.ts';
+import { mapList, refusedInList } from '../runtime/publish/list-errors.ts';
 import type { Runtime } from '../runtime/runtime.ts';
 import { failOwnCall, invalid, malformed } from '../shared/core/errors.ts';
+import { parseExactly } from '../shared/core/json.ts';
 import { checkedAttributes, checkedText, typeNameOf } from '../shared/core/message-limits.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Recurrence } from '../shared/core/ports.ts';
@@ -181,25 +183,40 @@ async function messagesOf(
     ...(attributes && { attributes: checkedAttributes(attributes) }),
     ...(deliverAt instanceof Date && { deliverAt: new Date(deliverAt) }),
   };
-  const texts = Array.from(given, (value) => {
+  const texts = mapList(given, (value) => {
     if (value === undefined)
       throw malformed('the value is undefined, which cannot be serialized as JSON');
     return jsonTextOf(value);
   });
   // The input is sent, since subscribers run the schema too and its output need not be valid input.
   // It is validated as they will see it.
-  const values: unknown[] = texts.map((text) => JSON.parse(text));
+  const values: unknown[] = texts.map(parseExactly);
   const { schema } = rules;
   const results = schema
-    ? await Promise.all(values.map((value) => validated(schema, value)))
+    ? await Promise.all(
+        values.map((value, index) =>
+          validated(schema, value).catch((error: unknown) =>
+            Promise.reject(refusedInList(error, values.length, index)),
+          ),
+        ),
+      )
     : values.map((value) => ({ value }));
-  return results.map((result, index) => {
-    if ('paths' in result) throw misfit(result, isList ? index : undefined);
+  const keyed = mapList(results, (result) => {
+    if ('paths' in result) throw misfit(result, isList);
     const key =
       head.key ?? (rules.key && checkedText(rules.key(result.value), 'the key of the value'));
-    const stream = head.stream ?? derivedStream(rules, result.value);
-    return { ...head, text: texts[index], key, stream };
+    return { key, value: result.value };
   });
+  return mapList(
+    keyed,
+    ({ key, value }, index) => ({
+      ...head,
+      text: texts[index],
+      key,
+      stream: head.stream ?? derivedStream(rules, value),
+    }),
+    ({ key }) => key,
+  );
 }
 
 function derivedStream(rules: Rules, value: unknown): string | undefined {
@@ -207,13 +224,10 @@ function derivedStream(rules: Rules, value: unknown): string | undefined {
   return stream === undefined ? undefined : checkedText(stream, 'the stream of the value');
 }
 
-function misfit({ paths, explain }: Invalid, index: number | undefined) {
-  if (index === undefined) return malformed(`the value does not fit the schema at ${explain()}`);
+function misfit({ paths, explain }: Invalid, isList: boolean) {
   const advice =
-    paths === '$'
+    isList && paths === '$'
       ? '. An array is a list of messages; publish a value that is an array as [value]'
       : '';
-  return malformed(
-    `the value at index ${index} of the list does not fit the schema at ${explain()}${advice}`,
-  );
+  return malformed(`the value does not fit the schema at ${explain()}${advice}`);
 }

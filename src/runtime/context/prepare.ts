@@ -179,15 +179,3 @@ function delayOf({ id, delayMs, deliverAt }: Outgoing, topic: string, key: strin
     );
   return { id: own, when: { inMs: delayMs ?? 0 }, name: 'delayMs' };
 }
-
-/** @throws MALFORMED_MESSAGE */
-export function refuseSameId(delays: readonly Delay[]): void {
-  const seen = new Set<string>();
-  for (const { id } of delays) {
-    if (seen.has(id))
-      throw malformed(
-        `two delayed messages in the same call have the id ${JSON.stringify(id.slice(0, 100))}; each needs a different id`,
-      );
-    seen.add(id);
-  }
-}

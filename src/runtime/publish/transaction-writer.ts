@@ -24,7 +24,7 @@ import { allEnded, callsIn } from '../../shared/outbox/transaction-calls.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Published } from '../context/message.ts';
-import { type Prepared, refuseSameId } from '../context/prepare.ts';
+import type { Prepared } from '../context/prepare.ts';
 import type { OrderingKeys } from './ordering-keys.ts';
 import type { SchemaCheck } from './schemas.ts';
 import { withoutSequence } from './send.ts';
@@ -82,7 +82,6 @@ export function createTransactionWriter<Transaction>(
   ) => {
     const [{ streams }, origin] = await Promise.all([context.store(), context.origin()]);
     const delayed = group.flatMap(({ delay }) => delay ?? []);
-    refuseSameId(delayed);
     const later = delayed.length > 0 ? await delays() : undefined;
     const collection = collectedIn(
       transaction,
