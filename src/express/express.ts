@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import type { IncomingMessage, OutgoingHttpHeaders, ServerResponse } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parseItem } from 'structured-headers';
 import type { Context } from '../shared/core/delivery.ts';
 import {
@@ -11,8 +11,10 @@ import {
 } from '../shared/core/errors.ts';
 import { warnOfIgnored } from '../shared/core/ignored-members.ts';
 import { isObject } from '../shared/core/json.ts';
+import { fittingKey } from '../shared/core/message.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Log } from '../shared/core/ports.ts';
+import { checkedScope, isFinal, isPush, type Kept, replayOf } from './decide.ts';
 import {
   type Answer,
   type HeldResponse,
@@ -42,10 +44,11 @@ export type IdempotencyKeyParts<R extends HttpRequest = HttpRequest> = {
   ) => Promise<unknown>;
   readonly log: Log;
   /**
-   * Returns the owner of the key, such as a tenant or user id. Always set it if several clients
-   * share the service; otherwise a client that guesses another's key receives the other's response.
+   * Returns the owner of the key, such as a tenant or user id, so that no client receives another's
+   * response. A request without an owner fails. If the service has only one client, pass
+   * `() => null`.
    */
-  readonly scopeOf?: (request: R) => string;
+  readonly scopeOf: (request: R) => string | null;
   /**
    * The largest response body to store: 0 to 600,000 bytes. The default, 32,768, fits the default
    * `DEDUP_MAX_RESULT_BYTES`.
@@ -65,19 +68,10 @@ export type Middleware<R extends HttpRequest> = (
   next: (error?: unknown) => void,
 ) => void;
 
-/** The stored first response. `body` is base64, or null if it was too large. */
-type Kept = {
-  readonly status: number;
-  readonly headers: OutgoingHttpHeaders;
-  readonly body: string | null;
-};
-
 const mostBodyBytes = 600_000;
 /** The headers that a replay includes. Connection headers and cookies are excluded. */
 const keptHeader =
   /^(content-(type|encoding|language|disposition|location)|location|etag|last-modified|link)$/;
-/** These statuses ask the client to retry later, so they are not a final outcome. */
-const notNow: readonly number[] = [408, 425, 429];
 
 const inProgress: Problem = {
   ...problem(
@@ -124,6 +118,10 @@ const problems: Readonly<Partial<Record<ErrorCode, Problem>>> = {
 /** Thrown to release the key when a response is not a final outcome. */
 class NotKept extends Error {}
 
+function unlessNotKept(error: unknown): undefined {
+  if (errorCodeOf(error) !== 'RESULT_NOT_KEPT') throw error;
+}
+
 /**
  * Express middleware for the `Idempotency-Key` header (draft-ietf-httpapi-idempotency-key-header).
  * Later handlers run once per key, and a retried request gets the first response with
@@ -142,9 +140,11 @@ class NotKept extends Error {}
  *
  * The whole response is buffered until its record is written or the write fails, so a handler must
  * end it even if the client disconnects. Responses with status 408, 425, 429 or 5xx are not stored,
- * and a retry runs again. A body over `maxBodyBytes` is sent but not stored: its replay has the
- * status, no body and `Idempotency-Body: not-kept`. The run's `Context` is in
- * `response.locals.idempotency`.
+ * and a retry runs again. A body over `maxBodyBytes` is sent but not stored, so a retry gets 410.
+ * The run's `Context` is in `response.locals.idempotency`.
+ *
+ * For a message that a route or function pushes, only a 2xx is stored. A repeat gets that status
+ * even if the body was not stored, and 204 if nothing was.
  * @throws INVALID_SETTINGS
  */
 export function idempotencyKey<R extends HttpRequest = HttpRequest>(
@@ -155,9 +155,9 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
   const { idempotent, log, scopeOf } = parts;
   const { maxBodyBytes, methods } = checked(parts);
 
-  const keptOf = (answer: Answer, key: string): Kept => {
+  const keptOf = (answer: Answer, { key, isPushed }: Identity): Kept => {
     const { status, body } = answer;
-    if (status >= 500 || notNow.includes(status)) throw new NotKept(`the response is ${status}`);
+    if (!isFinal(status, isPushed)) throw new NotKept(`the response is ${status}`);
     const headers = Object.fromEntries(
       Object.entries(answer.headers).filter(([name]) => keptHeader.test(name)),
     );
@@ -166,33 +166,29 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
       { key, bodyBytes: body.length, limitBytes: maxBodyBytes },
       'body of the response not kept',
     );
-    const aboutNoBody = Object.entries(headers).filter(
-      ([name]) => !/^content-(?!location)/.test(name),
-    );
-    return { status, headers: Object.fromEntries(aboutNoBody), body: null };
+    return { status, headers: {}, body: null };
   };
 
-  const run = async (
-    { key, fingerprint }: Identity,
-    response: HttpResponse,
-    next: () => void,
-  ): Promise<void> => {
+  const run = async (identity: Identity, response: HttpResponse, next: () => void) => {
+    const { key, fingerprint, isPushed } = identity;
     let held: HeldResponse | undefined;
     let answer: Answer | undefined;
+    const work = async (context: Context) => {
+      held = holdResponse(response);
+      response.locals.idempotency = Object.assign(context, { idempotencyKey: fittingKey(key) });
+      next();
+      answer = await held.answered;
+      return keptOf(answer, identity);
+    };
+    const once = async (under: string) =>
+      replayOf(await idempotent(under, work, fingerprint).catch(unlessNotKept), isPushed);
     try {
-      const first = await idempotent(
-        key,
-        async (context) => {
-          held = holdResponse(response);
-          response.locals.idempotency = context;
-          next();
-          answer = await held.answered;
-          return keptOf(answer, key);
-        },
-        fingerprint,
-      );
+      let replay = await once(key);
+      // A record may hold the refusal of a push. It cannot be reopened, so a second key takes over.
+      if (replay && !isFinal(replay.status, isPushed)) replay = await once(`${key} again`);
       if (held && answer) held.send(answer);
-      else sendReplay(response, first);
+      else if (replay) sendReplay(response, replay);
+      else sendProblem(response, gone);
     } catch (error) {
       const code = errorCodeOf(error);
       const told = code && problems[code];
@@ -217,7 +213,11 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
     if (!methods.has(request.method ?? '')) return next();
     const headerKey = readKey(request.headersDistinct['idempotency-key']);
     if (typeof headerKey !== 'string') return sendProblem(response, headerKey);
-    const identity = identityOf(request, headerKey, scopeOf ? scopeOf(request) : null);
+    const identity = identityOf(
+      request,
+      headerKey,
+      checkedScope(scopeOf(request), scopeOf.length > 0),
+    );
     if ('status' in identity) return sendProblem(response, identity);
     run(identity, response, next).catch(next);
   };
@@ -225,11 +225,16 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
 
 function checked<R extends HttpRequest>({
   idempotent,
+  scopeOf,
   maxBodyBytes = 32_768,
   requiredOn = ['POST', 'PATCH'],
 }: IdempotencyKeyParts<R>) {
   if (typeof idempotent !== 'function')
     throw invalid('idempotent is not a function; create it with createIdempotent');
+  if (typeof scopeOf !== 'function')
+    throw invalid(
+      "scopeOf is required, so that no client receives another's response; pass a function that returns the request's tenant or user id, or () => null if the service has only one client",
+    );
   if (!Number.isInteger(maxBodyBytes) || maxBodyBytes < 0 || maxBodyBytes > mostBodyBytes)
     throw invalid(
       `maxBodyBytes is ${maxBodyBytes}; it must be a whole number from 0 to ${mostBodyBytes}`,
@@ -242,19 +247,13 @@ function checked<R extends HttpRequest>({
   return { maxBodyBytes, methods: new Set(requiredOn) };
 }
 
-function sendReplay(response: ServerResponse, first: unknown): void {
-  const { status, headers, body } = (first ?? {}) as Partial<Kept>;
-  if (status === undefined || headers === undefined || body === undefined) {
-    sendProblem(response, gone);
-    return;
-  }
+function sendReplay(response: ServerResponse, { status, headers, body }: Kept): void {
   setHeaders(response, headers);
   response.setHeader('Idempotency-Replayed', 'true');
-  if (body === null) response.setHeader('Idempotency-Body', 'not-kept');
   send(response, { status, body: Buffer.from(body ?? '', 'base64') });
 }
 
-type Identity = { readonly key: string; readonly fingerprint: string };
+type Identity = { readonly key: string; readonly fingerprint: string; readonly isPushed: boolean };
 
 const mostKeyChars = 255;
 /**
@@ -303,18 +302,12 @@ function quotedKey(text: string): string | undefined {
   }
 }
 
-/**
- * Builds the key, scoped by operation and owner, and a fingerprint of the URL and body.
- * @throws INVALID_SETTINGS if the scope is empty or not a string, because tenants would then share
- * keys
- */
+/** Builds the key, scoped by operation and owner, and a fingerprint of the URL and body. */
 function identityOf(
   request: HttpRequest,
   headerKey: string,
   scope: string | null,
 ): Identity | Problem {
-  if (scope === '' || (scope !== null && typeof scope !== 'string'))
-    throw invalid(`scopeOf returned ${JSON.stringify(scope)}; it must return a tenant or user id`);
   const { method = '', originalUrl, baseUrl, path, route } = request;
   const body = bodyOf(request);
   if (typeof body === 'object' && 'status' in body) return body;
@@ -325,6 +318,7 @@ function identityOf(
   return {
     key: JSON.stringify([method, `${baseUrl}${route?.path ?? path}`, scope, headerKey]),
     fingerprint: digest.digest('hex'),
+    isPushed: isPush(request.body),
   };
 }
 

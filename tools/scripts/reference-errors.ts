@@ -30,6 +30,8 @@ const remedies: Readonly<Record<ErrorCode, string>> = {
     'Use a new key for new content. If the difference is harmless, use a fingerprint that ignores it.',
   OUTCOME_UNKNOWN:
     'Check the external system, then retry or discard the message. A `reconcile` function automates this check.',
+  RESULT_NOT_KEPT:
+    'Do not repeat the work under a new key: read its result from your own data. For later keys, return a small JSON value, such as an id, or raise `maxResultBytes`.',
   SERVICE_UNAVAILABLE:
     'Retry with the same key. If `error.committed` is true, do not repeat the transaction: the relay publishes its messages.',
   STREAM_CONTENDED:
@@ -56,7 +58,7 @@ export const renderErrors = (): string =>
         remedies[name as ErrorCode],
       ]),
     ),
-    'A push endpoint responds with status 503 for `STORE_UNAVAILABLE` and `RECORD_UNREADABLE`. `IN_PROGRESS`, `LEASE_LOST`, `KEY_CONFLICT` and `OUTCOME_UNKNOWN` are thrown by the function that `createIdempotent` returns; `publish` can also throw `KEY_CONFLICT`. `subscriptions.replay` throws `IN_PROGRESS` if a later replay replaces it before it returns.',
+    'A push endpoint responds with status 503 for `STORE_UNAVAILABLE` and `RECORD_UNREADABLE`. `IN_PROGRESS`, `LEASE_LOST`, `KEY_CONFLICT`, `OUTCOME_UNKNOWN` and `RESULT_NOT_KEPT` are thrown by the function that `createIdempotent` returns; `publish` can also throw `KEY_CONFLICT`. `subscriptions.replay` throws `IN_PROGRESS` if a later replay replaces it before it returns.',
     '## Handler failures',
     'Any other error is a handler failure: the attempt is counted and the message is [retried](../retries-and-dead-letters.md). These errors are also handler failures, regardless of their code:',
     [

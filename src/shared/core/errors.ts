@@ -40,6 +40,10 @@ export const errorCodes = {
     fate: 'deadLetter',
     about: 'An attempt crashed, and its external side effects may or may not have happened.',
   },
+  RESULT_NOT_KEPT: {
+    fate: 'nack',
+    about: 'The work of this key is done, but its result was not stored.',
+  },
   SERVICE_UNAVAILABLE: {
     fate: 'nack',
     about: 'Pub/Sub, Cloud Tasks or a sink timed out or returned a transient error.',

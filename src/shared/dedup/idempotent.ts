@@ -27,11 +27,12 @@ export type IdempotentParts = LayerParts &
  * @param key the idempotency key, scoped to the consumer
  * @param fingerprint identifies the input; reusing a finished key with a different fingerprint
  * throws KEY_CONFLICT
- * @returns the result of this run or of the first one; `undefined` if the first result could not be
- * stored
- * @throws IN_PROGRESS (with `retryAfterMs`), LEASE_LOST, KEY_CONFLICT, OUTCOME_UNKNOWN,
- * STORE_UNAVAILABLE, RECORD_UNREADABLE; REFUSED after `maxAttempts` failures; MALFORMED_MESSAGE if
- * the key is empty or not a string; or the error from `work`, which releases the key
+ * @returns the result of this run or of the first one
+ * @throws RESULT_NOT_KEPT if the work is done but its result was too large, was not JSON, or is
+ * unknown because `reconcile` ended the run; IN_PROGRESS (with `retryAfterMs`), LEASE_LOST,
+ * KEY_CONFLICT, OUTCOME_UNKNOWN, STORE_UNAVAILABLE, RECORD_UNREADABLE; REFUSED after `maxAttempts`
+ * failures; MALFORMED_MESSAGE if the key is empty or not a string; or the error from `work`, which
+ * releases the key
  */
 export type Idempotent = <T>(
   key: string,
@@ -102,8 +103,11 @@ export function createIdempotent(parts: IdempotentParts): Idempotent {
       case 'duplicate': {
         watched.count('ptk.dedup.duplicates', { kind: 'redelivery' });
         const first = decodeResult(outcome.record.result);
-        if (!first.isKept) log.warn({ key }, 'the first result was not kept');
-        return first.value as T;
+        if (first.isKept) return first.value as T;
+        throw new ToolkitError(
+          'RESULT_NOT_KEPT',
+          `the work of this key is done, but its result was not stored; let the work return JSON of at most maxResultBytes (${maxResultBytes}), such as an id`,
+        );
       }
       case 'busy':
         watched.count('ptk.dedup.in_progress');

@@ -41,7 +41,7 @@ export const dedupOptions = {
     max: 900_000,
     env: 'DEDUP_MAX_RESULT_BYTES',
     about:
-      'The maximum size of a stored result. Larger results are dropped with a warning. A Firestore document holds 1 MiB.',
+      'The maximum size of a stored result. With a larger result, a repeated call of `createIdempotent` throws `RESULT_NOT_KEPT`, and `replay` gets `isKept: false`. A Firestore document holds 1 MiB.',
   },
   storeTimeoutMs: storeTimeout('DEDUP_STORE_TIMEOUT_MS'),
 } satisfies OptionTable;

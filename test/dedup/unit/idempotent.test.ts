@@ -161,7 +161,7 @@ describe('leases', () => {
 describe('with external effects', () => {
   const effects = 'external' as const;
   test.each([
-    ['done', undefined, 0],
+    ['done', 'RESULT_NOT_KEPT', 0],
     ['runAgain', 'again', 1],
   ] as const)('a run that died is reconciled: %s', async (answer, result, runs) => {
     const asked: string[] = [];
@@ -172,8 +172,11 @@ describe('with external effects', () => {
     const parts = idempotentWorkers({ effects, reconcile });
     await diedAfterClaim(parts);
     const work = working('again');
-    expect(await parts.worker()('k', work)).toBe(result);
-    expect(await parts.worker()('k', work)).toBe(result);
+    const call = () =>
+      parts
+        .worker()('k', work)
+        .catch(({ code }) => code);
+    expect([await call(), await call()]).toEqual([result, result]);
     expect([work.runs, asked]).toEqual([runs, ['k running']]);
   });
 

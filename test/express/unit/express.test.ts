@@ -194,10 +194,10 @@ describe('a key', () => {
     expect((await send('/o', { method: 'POST', body, headers })).status).toBe(400);
   });
 
-  test.each([undefined, '', 7])(
+  test.each([undefined, null, '', 7, 'undefined', 'null', String({}), Promise.resolve('a')])(
     'with the invalid scope %j gets 500, and the handler does not run',
     async (scope) => {
-      const { post, runs } = await counted({ scopeOf: () => scope as string });
+      const { post, runs } = await counted({ scopeOf: (_request) => scope as string });
       expect((await post('/o')).status).toBe(500);
       expect(runs()).toBe(0);
     },
@@ -206,15 +206,19 @@ describe('a key', () => {
 
 test.each<[object, RegExp]>([
   [{ idempotent: undefined }, /^idempotent is not a function/],
+  [{ scopeOf: undefined }, /^scopeOf is required.*\(\) => null/],
   [{ maxBodyBytes: -1 }, /^maxBodyBytes is -1; it must be a whole number from 0 to 600000$/],
   [{ maxBodyBytes: 600_001 }, /^maxBodyBytes is 600001/],
   [{ maxBodyBytes: 1.5 }, /^maxBodyBytes is 1.5/],
   [{ requiredOn: ['post'] }, /^requiredOn has "post"; it must be an upper-case method/],
 ])('settings %j are refused', (parts, message) => {
   const make = () =>
-    idempotencyKey({ idempotent: async () => undefined, log: silentLog, ...parts } as Parameters<
-      typeof idempotencyKey
-    >[0]);
+    idempotencyKey({
+      idempotent: async () => undefined,
+      log: silentLog,
+      scopeOf: () => null,
+      ...parts,
+    } as Parameters<typeof idempotencyKey>[0]);
   expect(make).toThrow(
     expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(message) }),
   );

@@ -211,14 +211,11 @@ describe('a body', () => {
     );
     expect((await ask()).text).toHaveLength(bytes);
     const { status, text, headers, isReplay } = await ask();
-    expect([status, text.length, headers.get('location'), isReplay]).toEqual([
-      201,
-      isKept ? bytes : 0,
-      '/o/1',
-      true,
-    ]);
-    expect(headers.get('idempotency-body')).toBe(isKept ? null : 'not-kept');
-    expect(headers.get('content-type')).toBe(isKept ? 'text/html; charset=utf-8' : null);
+    expect([status, text, headers.get('location'), isReplay]).toEqual(
+      isKept
+        ? [201, 'x'.repeat(bytes), '/o/1', true]
+        : [410, expect.stringContaining('The response is gone'), null, false],
+    );
   });
 
   test('that exceeds maxResultBytes gets 410 on replay', async () => {

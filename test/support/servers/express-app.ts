@@ -79,7 +79,7 @@ export function guard({ over, ...parts }: GuardOptions = {}) {
     log: silentLog,
     ...over,
   });
-  return idempotencyKey({ idempotent, log: silentLog, ...parts });
+  return idempotencyKey({ idempotent, log: silentLog, scopeOf: () => null, ...parts });
 }
 
 /**
