@@ -95,21 +95,16 @@ async function placeOf(environment: Environment, flags: DatabaseFlags): Promise<
 
 const loopback = ['127.0.0.1', 'localhost', '::1'];
 
-/** Requires `--allow-host`, and authentication or read-only mode, if `--host` is not loopback. */
-function checkReach({
-  host,
-  'allow-host': names,
-  'read-only': isReadOnly,
-  'iap-audience': audience,
-}: Values): void {
+/** Requires `--allow-host` and authentication if `--host` is not loopback. */
+function checkReach({ host, 'allow-host': names, 'iap-audience': audience }: Values): void {
   if (loopback.includes(host)) return;
   if (names.length === 0)
     throw new UsageError(
       `--host ${host} allows remote access; set --allow-host to the host name that clients will use`,
     );
-  if (!isReadOnly && audience === undefined)
+  if (!audience)
     throw new UsageError(
-      `--host ${host} allows remote access; pass --iap-audience to authenticate users, or --read-only to disable actions`,
+      `--host ${host} allows remote access; pass --iap-audience to authenticate users, or mount consoleHandler behind your own login`,
     );
 }
 

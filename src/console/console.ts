@@ -1,15 +1,18 @@
 import type { IncomingMessage, RequestListener } from 'node:http';
 import type { Emulator } from '../emulator/server.ts';
 import type { Body } from '../operator/reports/body.ts';
-import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
+import { type DatabaseFlags, explicitPostgresOf } from '../runtime/config/decide-database.ts';
+import { emulatorsIn } from '../runtime/config/emulation.ts';
+import { readEnvironment } from '../runtime/config/settings.ts';
 import { lineLog } from '../runtime/context/log.ts';
 import type { Database } from '../shared/backends/store/database.ts';
-import { failureOf, textOf } from '../shared/core/errors.ts';
+import { failureOf, invalid, textOf } from '../shared/core/errors.ts';
 import { guardedLog } from '../shared/core/observers.ts';
 import { checkedOptions, is, type Shape } from '../shared/core/option-checks.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import type { Caller } from './guard.ts';
+import type { HandlerParts } from './handler.ts';
 
 export type ConsoleOptions = {
   /** The environment variables that select the project and database. Defaults to `process.env`. */
@@ -17,8 +20,8 @@ export type ConsoleOptions = {
   /** An emulator in this process. */
   readonly emulator?: Emulator | undefined;
   /**
-   * Returns the user and permissions for a request. By default, everyone has `act` on an emulator
-   * and `read` on Google Cloud.
+   * Returns the user and permissions for a request. Required, except on an emulator, where everyone
+   * has `act` by default. If the function throws, or returns anything else, access is denied.
    */
   readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
   /** The allowed host names, such as `admin.example.com`. Loopback names are always allowed. */
@@ -51,21 +54,33 @@ const shape: Shape<ConsoleOptions> = {
 };
 
 /**
- * Returns the web console as a request listener for `node:http` or Express. Mount it behind your
- * app's login.
+ * Returns the web console as a request listener for `node:http` or Express.
  *
- * @throws INVALID_SETTINGS for an unknown option or an invalid value, so that a typo cannot expose
- * hidden data
+ * @throws INVALID_SETTINGS if `access` is missing outside an emulator, and for an unknown option or
+ * an invalid value, so that a typo cannot expose hidden data
  * @example
- * app.use('/admin/ptk', login, consoleHandler({ hosts: ['admin.example.com'] }));
+ * app.use('/admin/ptk', adminLogin, consoleHandler({ hosts: ['admin.example.com'], access: () => ({ access: 'read' }) }));
  */
 export function consoleHandler(given: ConsoleOptions = {}): RequestListener {
-  return listenerOf(checkedOptions('consoleHandler', given, shape));
+  const options = checkedOptions('consoleHandler', given, shape);
+  if (!options.access && !isOnEmulator(options))
+    throw invalid(
+      "consoleHandler needs the option access outside an emulator, because the console shows message bodies. Return { access: 'none' } for everyone but your operators; behind a login that admits only them, pass access: () => ({ access: 'read' })",
+    );
+  return listenerOf({ ...options, access: options.access ?? (() => ({ access: 'act' })) });
+}
+
+/** A Pub/Sub emulator alone is not enough: the console would show Google Cloud's Firestore. */
+function isOnEmulator({ emulator, database, environment = process.env }: ConsoleOptions): boolean {
+  const variables = readEnvironment({ ...environment, ...emulator?.env });
+  const { pubsub, firestore } = emulatorsIn(variables);
+  return Boolean(pubsub && (firestore || database || explicitPostgresOf(variables)));
 }
 
 /** Like `consoleHandler`, but also takes the database flags of `pubsub-toolkit console`. */
 export function listenerOf(
-  options: ConsoleOptions & { readonly databaseFlags?: DatabaseFlags },
+  options: ConsoleOptions &
+    Pick<HandlerParts, 'access'> & { readonly databaseFlags?: DatabaseFlags },
 ): RequestListener {
   const {
     environment = process.env,

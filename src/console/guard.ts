@@ -9,6 +9,15 @@ export type Access = 'none' | 'read' | 'act' | readonly string[];
 /** A console user and their permissions. `name` is logged with each action. */
 export type Caller = { readonly access: Access; readonly name?: string | undefined };
 
+/** @throws TypeError for what an `access` function may return by mistake, such as `false` */
+export function checkedCaller(caller: Caller): Caller {
+  const { access } = Object(caller);
+  if (Array.isArray(access) || ['none', 'read', 'act'].includes(access)) return caller;
+  throw new TypeError(
+    "access must return { access }, with 'none', 'read', 'act' or a list of action names",
+  );
+}
+
 type RequestHead = { readonly method?: string | undefined; readonly headers: IncomingHttpHeaders };
 
 /**

@@ -6,7 +6,7 @@ import type { Log } from '../shared/core/ports.ts';
 import { acted, isAllowed, noted } from './acting.ts';
 import { type Answers, createAnswers } from './answers.ts';
 import { assets } from './assets.ts';
-import { type Caller, mayAct, refusalOf } from './guard.ts';
+import { type Caller, checkedCaller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
 import { openPageReports } from './reads/page-reports.ts';
 import { decodedFields } from './view/fields.ts';
@@ -16,11 +16,8 @@ export type HandlerParts = {
   /** Opens the connection. Called for the first page, because Google's clients are slow to load. */
   readonly open: () => Promise<Connection>;
   readonly log: Log;
-  /**
-   * Returns the user and permissions for a request. By default, everyone has `act` on an emulator
-   * and `read` on Google Cloud. If the function throws, access is denied.
-   */
-  readonly access?: ((request: IncomingMessage) => Caller | Promise<Caller>) | undefined;
+  /** Returns the user and permissions for a request. If the function throws, access is denied. */
+  readonly access: (request: IncomingMessage) => Caller | Promise<Caller>;
   /** The allowed host names, in addition to loopback names. */
   readonly hosts?: readonly string[] | undefined;
   /** Set to `false` to hide bodies, attributes, results and error details. Defaults to `true`. */
@@ -69,10 +66,8 @@ export function createHandler({
   };
 
   const callerOf = async (request: IncomingMessage): Promise<Caller> => {
-    if (!access)
-      return { access: (await connected()).connection.place.kind === 'emulator' ? 'act' : 'read' };
     try {
-      return await access(request);
+      return checkedCaller(await access(request));
     } catch (error) {
       log.warn({ reason: textOf(error) }, 'console: the access function failed');
       return { access: 'none' };

@@ -131,7 +131,11 @@ test('without credentials for Google Cloud a page says so, and the app goes on',
     vi.stubEnv(name, '');
   onTestFinished(() => void vi.unstubAllEnvs());
   const url = await serve(
-    consoleHandler({ environment: { GOOGLE_CLOUD_PROJECT: 'shop' }, log: silentLog }),
+    consoleHandler({
+      environment: { GOOGLE_CLOUD_PROJECT: 'shop' },
+      access: () => ({ access: 'read' }),
+      log: silentLog,
+    }),
   );
   for (const path of ['', 'once']) {
     const response = await fetch(url + path);
