@@ -1,6 +1,7 @@
 import { diverterOf } from '../../shared/core/forwarded-messages.ts';
 import { attribute, type Message, type SequenceRef } from '../../shared/core/message.ts';
 import { quoted } from '../../shared/core/quoted.ts';
+import { toolkitCommand } from '../diagnosis/toolkit-command.ts';
 
 // A cursor passes the messages that it diverts, so their consumer drops them as duplicates until its
 // stream is replayed. A redrive must not ack such a message, because the diversion topic has the only
@@ -35,7 +36,7 @@ export interface StreamConsumer {
   readonly replayFrom: number | undefined;
 }
 
-function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): string {
+function recoveryOf(one: StreamConsumer, consumer = one.consumer): string {
   const { stream, replayFrom, divertsTo } = one;
   if (replayFrom === undefined)
     return 'its stream has begun a new epoch, and would drop it as a duplicate; name another topic with --topic';
@@ -47,7 +48,7 @@ function recoveryOf(one: StreamConsumer, consumer = quoted(one.consumer)): strin
     one.readsTopic === undefined
       ? "if this is not its consumer's topic, the message has been moved, and this copy can be left to expire. Otherwise "
       : '';
-  return `${unknownTopic}${state}; first run \`streams replay ${quoted(stream)} --from ${replayFrom} --consumer ${consumer}\``;
+  return `${unknownTopic}${state}; first run \`${toolkitCommand('streams replay', { from: replayFrom, consumer }, stream)}\``;
 }
 
 const wouldLose = ({ drops, hasHandled, readsTopic }: StreamConsumer): boolean =>
@@ -137,6 +138,6 @@ export function remainingStepsOf(recovery: Recovery, pulled: readonly number[]):
     const [from, to] = [(ends[index - 1] ?? last) + 1, end - 1];
     if (from > to || pulled.some((sequence) => from <= sequence && sequence <= to)) return [];
     const numbers = from === to ? `number ${to}` : `numbers ${from} to ${to}`;
-    return `the replayed stream also waits for sequence ${numbers}, which the diversion topic does not have; if the consumer handled them before the replay, and no earlier redrive has sent them, wait until its cursor is at ${from - 1}, and run \`streams reset ${quoted(stream)} --to ${to} --consumer ${quoted(consumer)}\``;
+    return `the replayed stream also waits for sequence ${numbers}, which the diversion topic does not have; if the consumer handled them before the replay, and no earlier redrive has sent them, wait until its cursor is at ${from - 1}, and run \`${toolkitCommand('streams reset', { to, consumer }, stream)}\``;
   });
 }

@@ -5,6 +5,7 @@ import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { projectOf } from '../../shared/core/names.ts';
 import type { Log, Publisher, System } from '../../shared/core/ports.ts';
+import { quoted } from '../../shared/core/quoted.ts';
 import { renewEveryMs } from '../../shared/registry/decide.ts';
 import {
   heldAdvice,
@@ -106,7 +107,7 @@ export function createProjectGuard(config: Config, { store, system, log }: Parts
     });
     const original = heldFor(name, projectId, await reading);
     if (original === undefined) return;
-    const command = `npx pubsub-toolkit relay --once --project ${projectId} --allow-project ${original}`;
+    const command = `npx pubsub-toolkit relay --once --project ${quoted(projectId)} --allow-project ${quoted(original)}`;
     const why = `${heldReason(original, projectId)}. ${heldAdvice(command)}`;
     if (!warned.has(original))
       log.warn({ resource: name }, `stored work of another project is held, because ${why}`);

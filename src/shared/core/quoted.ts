@@ -1,17 +1,24 @@
 /**
- * Quotes a shell argument where necessary, and escapes control characters so that it is safe to
- * print.
+ * Quotes an argument for `sh` and `bash` where necessary. The result is one line that is safe to
+ * print: `printf` writes the control characters, because not every `sh` knows `$'…'`.
  */
-export function quoted(word: string): string {
+export function quoted(given: string): string {
+  // No argument can hold NUL. A shell would drop it, and so pass what may be another name.
+  const word = given.replaceAll('\0', '\\0');
   if (/^[\w@%+=:,./-]+$/.test(word)) return word;
   if (!/[\p{C}\p{Zl}\p{Zp}]/u.test(word)) return `'${word.replaceAll("'", `'\\''`)}'`;
-  const escaped = word
-    .replace(/[\\']/g, '\\$&')
-    .replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (char) => [...Buffer.from(char)].map(hex).join(''));
-  return `$'${escaped}'`;
+  const text = word.slice(0, word.split('').findLastIndex((unit) => unit !== '\n') + 1);
+  const format = text.replace(/^-|[\p{C}\p{Zl}\p{Zp}'\\%!]/gu, (char) =>
+    [...Buffer.from(char)].map(octal).join(''),
+  );
+  return `"$(printf '${format}')${newline.repeat(word.length - text.length)}"`;
 }
 
-const hex = (byte: number): string => `\\x${byte.toString(16).padStart(2, '0')}`;
+const octal = (byte: number): string => `\\${byte.toString(8).padStart(3, '0')}`;
+
+/** `$(…)` drops final line breaks. A shell starts with a space, a tab and a line break in `IFS`. */
+// biome-ignore lint/suspicious/noTemplateCurlyInString: the shell expands it
+const newline = '${IFS#??}';
 
 /** A consumer name is an arbitrary user string. */
 export const quotedConsumer = (name: string): string =>

@@ -199,7 +199,9 @@ describe('without a consumer', () => {
     const [, listed] = await unnamed('blocked');
     expect(listed.split('\n').filter((line) => line.startsWith('$'))).toEqual(
       ['one', 'two'].map((consumer) =>
-        expect.stringContaining(`$'order\\x0a\\x1b[31m\\xc2\\x9b': blocked, consumer ${consumer}.`),
+        expect.stringContaining(
+          `"$(printf 'order\\012\\033[31m\\302\\233')": blocked, consumer ${consumer}.`,
+        ),
       ),
     );
     expect(await unnamed('resume', text)).toEqual([

@@ -100,7 +100,7 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
       ['a1', 'a2'],
       ['b1', 'b2'],
     ]);
-    expect(output).toContain('streams replay b --from 1 --consumer shipping');
+    expect(output).toContain('streams replay --from 1 --consumer shipping b');
 
     await ptk.streams.replay('shipping', 'b', 1);
     await redriveTo('orders');
@@ -114,7 +114,7 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     await publish(ptk, 'a3');
     const output = await redriveTo('orders');
     expect(diverted()).toEqual(['a1', 'a2', 'b1', 'b2']);
-    expect(output.match(/streams replay a --from 1 --consumer shipping/g)).toHaveLength(2);
+    expect(output.match(/streams replay --from 1 --consumer shipping a/g)).toHaveLength(2);
 
     await ptk.streams.replay('shipping', 'a', 1);
     const partly = ['shipping-diverted', '--topic', 'orders', '--limit', '1'] as const;
@@ -122,7 +122,7 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     await ptk.settled();
     const warnings = await warningsOf(() => redriveTo('orders'));
     await ptk.settled();
-    expect(warnings).toContain('streams reset a --to 3 --consumer shipping');
+    expect(warnings).toContain('streams reset --to 3 --consumer shipping a');
     await ptk.streams.reset('shipping', 'a', { to: 3 });
     await publish(ptk, 'a4');
     expect([handled, diverted()]).toEqual([
@@ -138,7 +138,7 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
       if (state === 'resumed') await ptk.streams.resume('shipping', 'a');
       await billing.close();
       await ptk.streams.replay('billing', 'a', 1);
-      expect(await redriveTo('orders')).toContain('streams replay a --from 1 --consumer shipping');
+      expect(await redriveTo('orders')).toContain('streams replay --from 1 --consumer shipping a');
       expect(diverted()).toEqual(['a1', 'a2', 'b1', 'b2']);
     },
   );
