@@ -3,10 +3,9 @@ import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { projectOf } from '../../shared/core/names.ts';
-import { warnOnce } from '../../shared/core/warn-once.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
-import { compareProjects, unverifiedProjectWarning } from '../subscriptions/decide-projects.ts';
+import { compareProjects, unverifiedProjectText } from '../subscriptions/decide-projects.ts';
 
 /** Bounds the cost of the check for a call that changes nothing. */
 const checkedBeforeReading = 100;
@@ -28,7 +27,7 @@ export async function checkDeadLetterProject(
     const project = projectOf(record.message?.source ?? '');
     const known = project ? [fullSubscriptionName(record.subscription, project)] : [];
     const match = compareProjects(given, known);
-    if (match === 'unverified') warnOnce(context.log, unverifiedProjectWarning(given, known));
+    if (match === 'unverified') throw invalid(unverifiedProjectText(given, known));
     if (match === 'other')
       throw invalid(
         `the filter for ${given} would select dead letters of ${known[0]}; connect to the project and database of its workers, select by id, or pass ${record.subscription} to select the dead letters of every project`,

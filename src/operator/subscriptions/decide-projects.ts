@@ -1,4 +1,4 @@
-import { projectOf } from '../../shared/core/names.ts';
+import { projectOf, shortName } from '../../shared/core/names.ts';
 
 const hasProjectNumber = (name: string): boolean => /^\d+$/.test(projectOf(name) ?? '');
 
@@ -18,5 +18,5 @@ export function compareProjects(
     : 'other';
 }
 
-export const unverifiedProjectWarning = (given: string, known: readonly string[]): string =>
-  `${given} is taken to mean ${known.join(' and ')}, because a project number cannot be compared with a project id; use that name`;
+export const unverifiedProjectText = (given: string, known: readonly string[]): string =>
+  `${given} may not be ${known.join(' or ')}, because a project number cannot be compared with a project id; pass that name, or ${shortName(given)}`;

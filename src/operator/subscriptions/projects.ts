@@ -7,7 +7,7 @@ import { isReadable, settledGet } from '../../shared/core/records.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { registrationsOf } from '../names/decide-consumers.ts';
-import { compareProjects, unverifiedProjectWarning } from './decide-projects.ts';
+import { compareProjects, unverifiedProjectText } from './decide-projects.ts';
 import type { ReadRetention } from './standing.ts';
 
 // Registrations, directives and stored work identify a subscription by its short name. These
@@ -117,11 +117,7 @@ export async function checkProject(
     case 'same':
       return {};
     case 'unverified':
-      if (await parts.resources.isDeleted(given))
-        throw invalid(
-          `${given} does not exist; this database's workers consume ${known.join(' and ')}`,
-        );
-      return { warning: unverifiedProjectWarning(given, known) };
+      throw invalid(unverifiedProjectText(given, known));
     case 'shared':
       return {
         warning: `this database identifies ${known.join(' and ')} by the same short name, so a command may affect each of them; give the subscriptions different names`,

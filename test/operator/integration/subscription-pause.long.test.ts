@@ -273,7 +273,11 @@ test('the full name of a formerly consumed subscription does not reach the curre
   await expect.soft(pause(crmOf(staging))).rejects.toThrow(crmOf(worker));
   const from = emulator().time.nowMs();
   await expect.soft(replay(crmOf(staging), { from })).rejects.toThrow(crmOf(worker));
-  await expect.soft(pause('projects/123456/subscriptions/crm')).rejects.toThrow('does not exist');
+  await expect
+    .soft(pause('projects/123456/subscriptions/crm'))
+    .rejects.toThrow(
+      'a project number cannot be compared with a project id; pass that name, or crm',
+    );
   await pause(crmOf(worker));
   await expect.poll(() => stateOf(worker)).toBe('paused');
 });
