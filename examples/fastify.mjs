@@ -3,7 +3,7 @@ import { connect } from 'pubsub-toolkit';
 
 const ptk = await connect();
 const ship = (message) => console.log('shipped', message.key, message.data.length);
-const options = { topic: 'orders', retry: {}, closeTimeoutMs: 5_000 };
+const options = { topic: 'orders', retry: {} };
 const shipping = await ptk.receive('shipping', ship, options);
 
 const app = Fastify();

@@ -33,7 +33,6 @@ const options = {
   retry: { attempts: 10 },
   // After a crash, another instance takes a stream over when its lease ends.
   fifo: { leaseMs: 10_000 },
-  closeTimeoutMs: 5_000,
 };
 const shipping = await ptk.receive('shipping', ship, { topic: 'payments', ...options });
 const reminders = await ptk.receive('reminders', remind, { topic: 'reminders', ...options });

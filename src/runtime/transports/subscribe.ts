@@ -20,6 +20,7 @@ import { storeTimeOf } from '../consume/subscription-streams.ts';
 import { sweepingInPull } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
+import { closingInTime } from '../shutdown.ts';
 import { watchLateSettings } from './late-settings.ts';
 
 /**
@@ -162,7 +163,7 @@ export async function subscribe<Transaction>(
       flush: () => consuming.flush(),
       runDue,
     },
-    async close(atMostMs = Number.POSITIVE_INFINITY) {
+    close: closingInTime(context, options, async (atMostMs = Number.POSITIVE_INFINITY) => {
       const timeoutMs = Math.min(
         atMostMs,
         options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default,
@@ -174,7 +175,7 @@ export async function subscribe<Transaction>(
         stopWatch?.(),
       ]);
       await controls.recorded();
-    },
+    }),
   };
 }
 

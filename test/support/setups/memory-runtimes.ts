@@ -242,10 +242,10 @@ export function virtualService({
     return { state, clock, firestore, runtime };
   };
 
-  const start = (options: ConnectOptions = {}) => {
+  const start = (options: ConnectOptions = {}, environment = {}) => {
     const config = configOfOptions(
       { projectId: 'shop', queues: ['projects/shop/locations/here/queues/delays'], ...options },
-      {},
+      environment,
     );
     const { state, clock, firestore, runtime } = newProcess(config, options.meter);
     return Object.assign(state, {
