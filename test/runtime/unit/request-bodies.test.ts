@@ -27,14 +27,18 @@ const appEngine = () => createApp({ release: unexpected, queues: ['q'], log: sil
 test.each([
   ['a function', () => functionOf(unexpected), 16_000_001],
   ['the App Engine app', appEngine, 2_000_001],
-  ['the console', () => createHandler({ open: unexpected, log: silentLog }), 65_537],
+  [
+    'the console',
+    () => createHandler({ open: unexpected, access: unexpected, log: silentLog }),
+    65_537,
+  ],
 ])('%s rejects a body above its limit without waiting for it', async (_, listener, length) => {
   const headers = { 'content-length': length, 'x-appengine-queuename': 'q' };
   expect(await post(`${await served(listener())}/tasks/release`, 'x', headers).status).toBe(413);
 });
 
 test('a body without a length is rejected at the limit', async () => {
-  const url = await served(createHandler({ open: unexpected, log: silentLog }));
+  const url = await served(createHandler({ open: unexpected, access: unexpected, log: silentLog }));
   expect(await post(url, 'x'.repeat(65_537)).status).toBe(413);
 });
 
