@@ -197,7 +197,7 @@ describe('without a consumer', () => {
   test('blocked lists all consumers, one safe line for each stream, and another verb names the candidates', async () => {
     for (const consumer of ['one', 'two']) await failing(consumer, 1)(numbered(text, 1), context());
     const [, listed] = await unnamed('blocked');
-    expect(listed.split('\n').filter((line) => line.startsWith('$'))).toEqual(
+    expect(listed.split('\n').filter((line) => line.startsWith('"$'))).toEqual(
       ['one', 'two'].map((consumer) =>
         expect.stringContaining(
           `"$(printf 'order\\012\\033[31m\\302\\233')": blocked, consumer ${consumer}.`,

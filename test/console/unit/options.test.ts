@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
 import { type ConsoleOptions, consoleHandler } from '../../../src/console/console.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { serve } from '../../support/setups/running-console.ts';
+import { served } from '../../support/clients/pushes.ts';
 
 test('a misspelt option is rejected', () => {
   expect(() => consoleHandler({ payload: false } as ConsoleOptions)).toThrow(
@@ -47,6 +47,6 @@ test.each([
   [{ access: false }, 403],
   [{ access: 'denied' }, 403],
 ])('a caller for whom access returns %j gets %i', async (caller, status) => {
-  const url = await serve(consoleHandler({ access: () => caller as never, log: silentLog }));
-  expect((await fetch(`${url}look.css`)).status).toBe(status);
+  const url = await served(consoleHandler({ access: () => caller as never, log: silentLog }));
+  expect((await fetch(`${url}/look.css`)).status).toBe(status);
 });

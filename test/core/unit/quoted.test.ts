@@ -12,6 +12,7 @@ test.each([
   ['order 17', "'order 17'"],
   ["it's $HOME", `'it'\\''s $HOME'`],
   ['a\u001b[2Jb', `"$(printf 'a\\033[2Jb')"`],
+  ['a  b', `"$(printf 'a \\040b')"`],
   ['a\0b', `'a\\0b'`],
 ])('%j is quoted as %s', (word, written) => {
   expect(quoted(word)).toBe(written);
