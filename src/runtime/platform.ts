@@ -1,8 +1,8 @@
 import { logFailure } from '../shared/core/log-failure.ts';
 import { withTimeout } from '../shared/core/time.ts';
-import type { SubscriptionConfig } from './consume/subscription.ts';
+import type { RunningSubscription, SubscriptionConfig } from './consume/subscription.ts';
 import type { RuntimeContext } from './context/context.ts';
-import { shutdownLimits } from './shutdown.ts';
+import { beforeKill, shutdownLimits } from './shutdown.ts';
 import type { RunningReceiver } from './transports/receive.ts';
 
 /** Short, because a transaction holds its locks during the check. */
@@ -19,6 +19,8 @@ export function createPlatform(
   const { cpu, isThrottled, mayThrottle, killsSoon } = config.platform;
   let hasPulled = false;
   let wantsLongClose = false;
+  const closesSlowly = ({ closeTimeoutMs = 0 }: SubscriptionConfig['pull']) =>
+    closeTimeoutMs > shutdownLimits.handlersMs;
 
   return {
     async pulls({ name, pull }: SubscriptionConfig): Promise<void> {
@@ -28,11 +30,11 @@ export function createPlatform(
           "subscribe needs CPU between requests, which Cloud Run and Cloud Functions do not allocate by default: use a push subscription with ptk.receive; or deploy with --no-cpu-throttling --min-instances=1, and pass cpu: 'always' to connect",
         );
       hasPulled = true;
-      wantsLongClose ||= (pull.closeTimeoutMs ?? 0) > shutdownLimits.handlersMs;
+      wantsLongClose ||= closesSlowly(pull);
       await setTimers(true);
     },
     async receives({ pull }: SubscriptionConfig): Promise<void> {
-      wantsLongClose ||= (pull.closeTimeoutMs ?? 0) > shutdownLimits.handlersMs;
+      wantsLongClose ||= closesSlowly(pull);
       if (isThrottled && !hasPulled) await setTimers(false);
     },
     /** A program that pulls already needs CPU at all times. */
@@ -44,6 +46,11 @@ export function createPlatform(
     /** Whether `close` must end within Cloud Run's ten seconds. */
     isKilledSoon: (): boolean =>
       !wantsLongClose && (killsSoon || (receivers.size > 0 && !hasPulled)),
+    /** Closes one subscription, on Cloud Run within its ten seconds unless it asks for longer. */
+    close: (running: RunningSubscription, pull: SubscriptionConfig['pull']): Promise<void> =>
+      killsSoon && !closesSlowly(pull)
+        ? beforeKill(system.clock, log, running.close(shutdownLimits.handlersMs))
+        : running.close(),
     /**
      * Schedules a wake-up to look for unfinished work soon. The wake-up of any receiver runs the
      * relay.

@@ -1,6 +1,5 @@
 import type { Clock, Log } from '../shared/core/ports.ts';
 import { waitAtMost } from '../shared/core/time.ts';
-import type { RuntimeContext } from './context/context.ts';
 
 // Protection: close resolves before the process is killed.
 /**
@@ -8,21 +7,6 @@ import type { RuntimeContext } from './context/context.ts';
  * aborted, and the rest is for the outbox.
  */
 export const shutdownLimits = { handlersMs: 5_000, totalMs: 9_000 } as const;
-
-/**
- * Keeps the `close` of one subscription within Cloud Run's limits, unless it asks for longer. A
- * caller that passes a limit keeps to them by itself.
- */
-export function closingInTime(
-  { config, system, log }: Pick<RuntimeContext, 'config' | 'system' | 'log'>,
-  { closeTimeoutMs = 0 }: { readonly closeTimeoutMs?: number | undefined },
-  close: (atMostMs?: number) => Promise<void>,
-): typeof close {
-  const { handlersMs } = shutdownLimits;
-  if (!config.platform.killsSoon || closeTimeoutMs > handlersMs) return close;
-  return (atMostMs) =>
-    atMostMs === undefined ? beforeKill(system.clock, log, close(handlersMs)) : close(atMostMs);
-}
 
 /**
  * Resolves before the platform kills the process, so that the program can still log and exit. The

@@ -33,7 +33,6 @@ import { noSweep } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type HttpCall, type HttpHandler, type HttpReply, httpHandlerOf } from '../context/http.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
-import { closingInTime } from '../shutdown.ts';
 import type { Callers, createCallers } from './caller-auth.ts';
 import { type MessageReader, readPush } from './push-calls.ts';
 import { openPushDelivery } from './push-delivery.ts';
@@ -328,11 +327,8 @@ export async function receive<Transaction>(
     await controls.recorded();
     await subscription.close();
   };
-  const close = closingInTime(
-    context,
-    config.pull,
-    (atMostMs = closeTimeoutMs) => (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs))),
-  );
+  const close = (atMostMs = closeTimeoutMs) =>
+    (closing ??= shutDown(Math.min(atMostMs, closeTimeoutMs)));
   controls.follow(false);
   if (parts.closing.aborted) await close();
   timers?.begin();

@@ -20,7 +20,6 @@ import { storeTimeOf } from '../consume/subscription-streams.ts';
 import { sweepingInPull } from '../consume/sweeps.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { KnownSubscription } from '../context/resources.ts';
-import { closingInTime } from '../shutdown.ts';
 import { watchLateSettings } from './late-settings.ts';
 
 /**
@@ -163,7 +162,7 @@ export async function subscribe<Transaction>(
       flush: () => consuming.flush(),
       runDue,
     },
-    close: closingInTime(context, options, async (atMostMs = Number.POSITIVE_INFINITY) => {
+    async close(atMostMs = Number.POSITIVE_INFINITY) {
       const timeoutMs = Math.min(
         atMostMs,
         options.closeTimeoutMs ?? pullOptions.closeTimeoutMs.default,
@@ -175,7 +174,7 @@ export async function subscribe<Transaction>(
         stopWatch?.(),
       ]);
       await controls.recorded();
-    }),
+    },
   };
 }
 
