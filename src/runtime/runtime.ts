@@ -262,7 +262,7 @@ export function createRuntime<Transaction>(
 
   const added = (
     running: RunningSubscription,
-    { consumer }: SubscriptionConfig,
+    { consumer, pull }: SubscriptionConfig,
     delivery: 'pull' | 'push',
   ) => {
     subscriptions.add(running);
@@ -275,7 +275,7 @@ export function createRuntime<Transaction>(
       pause: running.controls.pause,
       resume: running.controls.resume,
       async close() {
-        await running.close();
+        await platform.close(running, pull);
         unregister();
         subscriptions.delete(running);
         receivers.delete(running as RunningReceiver);

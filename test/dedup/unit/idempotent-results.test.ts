@@ -54,23 +54,19 @@ describe('the result of the first run', () => {
     ['an error of another realm', runInNewContext('new Error("declined")'), 'form'],
     ['a text of 1 byte over the limit', 'x'.repeat(97), 'size'],
     ['a text of two-byte letters over the limit', 'é'.repeat(49), 'size'],
-  ])(
-    '%s is returned but not stored; a repeated call warns and gets undefined',
-    async (_, result, reason) => {
-      const { worker, warnings } = idempotentWorkers({ options: { maxResultBytes: 100 } });
-      const work = working(result);
-      expect(await worker()('k', work)).toBe(result);
-      expect(warnings).toEqual([[{ key: 'k', reason, limitBytes: 100 }, 'result not kept']]);
-      expect(await worker()('k', work)).toBeUndefined();
-      expect(warnings.at(-1)).toEqual([{ key: 'k' }, 'the first result was not kept']);
-      expect(work.runs).toBe(1);
-    },
-  );
+  ])('%s is returned but not stored; a repeated call throws', async (_, result, reason) => {
+    const { worker, warnings } = idempotentWorkers({ options: { maxResultBytes: 100 } });
+    const work = working(result);
+    expect(await worker()('k', work)).toBe(result);
+    expect(warnings).toEqual([[{ key: 'k', reason, limitBytes: 100 }, 'result not kept']]);
+    await expect(worker()('k', work)).rejects.toMatchObject({ code: 'RESULT_NOT_KEPT' });
+    expect(work.runs).toBe(1);
+  });
 
-  test('a returned Error is replayed as undefined, not as `{}`', async () => {
+  test('a returned Error is not replayed as `{}`', async () => {
     const { worker } = idempotentWorkers();
     expect(await worker()('k', async () => new Error('declined'))).toEqual(new Error('declined'));
-    expect(await worker()('k', working())).toBeUndefined();
+    await expect(worker()('k', working())).rejects.toMatchObject({ code: 'RESULT_NOT_KEPT' });
   });
 
   test('a text just within the limit is kept', async () => {
