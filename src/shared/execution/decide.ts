@@ -6,7 +6,7 @@ import {
   verdictOfError,
   verdictOfFailure,
 } from '../core/delivery.ts';
-import { isToolkitError, keptFailureOf } from '../core/errors.ts';
+import { invalid, isToolkitError, keptFailureOf } from '../core/errors.ts';
 import type { Revised } from '../core/ports.ts';
 import { longestWaitMs, waitFor } from '../core/wait.ts';
 import type { Hold, Job, Outcome, Phase, Phased } from './job.ts';
@@ -33,10 +33,13 @@ export type ResultRules = {
   readonly errorDetails: boolean;
 };
 
+const tooLong =
+  'retryAfterMs is over 366 days, because it counts from now; to wait until a time, return retry({ at })';
+
 /** The transport holds a nacked message for up to this long by itself. */
 const heldMs = 1_000;
 const waitIfLong = (ms: unknown) =>
-  typeof ms === 'number' && ms > heldMs ? waitFor(Math.min(ms, longestWaitMs)) : undefined;
+  typeof ms === 'number' && ms > heldMs ? waitFor(ms) : undefined;
 
 /**
  * Classifies what a handler returned or threw. A thrown `retry`, `nack` or `deadLetter` means the
@@ -49,6 +52,9 @@ export function classify(
 ): Outcome {
   const value: unknown = result.status === 'fulfilled' ? result.value : result.reason;
   const verdict = verdictOf(value);
+  const mayAskToWait = verdict.kind === 'nack' || isToolkitError(value);
+  if (mayAskToWait && !rules.trustsErrorCodes && Object(value).retryAfterMs > longestWaitMs)
+    return classifyError(invalid(tooLong), job, rules);
   if (verdict.kind === 'ack') {
     if (result.status === 'rejected') return classifyError(value, job, rules);
     return verdict === value

@@ -14,7 +14,6 @@ import { logIdsOf, type Message, positionOf } from '../core/message.ts';
 import { insideTransaction, outsideTransaction } from '../core/open-transaction.ts';
 import { abandonedTransactions } from '../core/rolled-back.ts';
 import { untilClose } from '../core/time.ts';
-import { longestWaitMs } from '../core/wait.ts';
 import { type Admission, createAdmission, type Permit, type RunningCall } from './admission.ts';
 import { matchVerdicts } from './batch-results.ts';
 import { forwardAborts } from './call-signal.ts';
@@ -379,14 +378,6 @@ export function createExecutor(
   function classified(result: Result, job: Job, isShared: boolean, end: CallEnd): Outcome {
     const outcome = classify(result, job, rules);
     if (outcome.kind === 'done') return outcome;
-    const askedMs = Object(
-      result.status === 'fulfilled' ? result.value : result.reason,
-    ).retryAfterMs;
-    if (askedMs > longestWaitMs && !rules.trustsErrorCodes)
-      log.warn(
-        { messageId: job.message.messageId, askedMs },
-        'the requested retry delay exceeds the limit; the message is retried after 366 days',
-      );
     const needsSplit = isShared && outcome.kind !== 'deferred';
     const unsuccessful = { ...outcome, isAbandoned: end.isAbandoned, needsSplit };
     const cause = end.abortCause();

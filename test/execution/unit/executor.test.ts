@@ -7,8 +7,8 @@ import type { Middleware } from '../../../src/shared/execution/hooks.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { testContext, testMessage } from '../../../src/testing/index.ts';
 
-async function execute(handler: () => unknown, options: ExecutorOptions = {}, log = silentLog) {
-  const executor = createExecutor({ consumer: 'c', system, log }, handler, {
+async function execute(handler: () => unknown, options: ExecutorOptions = {}) {
+  const executor = createExecutor({ consumer: 'c', system, log: silentLog }, handler, {
     trustsErrorCodes: false,
     ...options,
   });
@@ -17,18 +17,14 @@ async function execute(handler: () => unknown, options: ExecutorOptions = {}, lo
   )[0];
 }
 
-test.each([
-  [longestWaitMs, 0],
-  [longestWaitMs + 1, 1],
-])(
-  'a requested delay of %i ms is limited to 366 days, with %i warnings',
-  async (askedMs, warnings) => {
-    const warn = vi.fn();
-    const outcome = await execute(() => nack('inProgress', askedMs), {}, { ...silentLog, warn });
-    expect(outcome?.verdict).toMatchObject({ wait: { forMs: longestWaitMs } });
-    expect(warn).toHaveBeenCalledTimes(warnings);
-  },
-);
+test('a nack may ask for a delay of 366 days, and a longer one fails the attempt', async () => {
+  const longest = await execute(() => nack('inProgress', longestWaitMs));
+  expect(longest?.verdict).toMatchObject({ wait: { forMs: longestWaitMs } });
+  expect(await execute(() => nack('inProgress', longestWaitMs + 1))).toMatchObject({
+    kind: 'failed',
+    thrown: { error: { message: expect.stringContaining('return retry({ at })') } },
+  });
+});
 
 test.each<[string, Middleware, string, number]>([
   ['does not await next', (_, next) => void next(), 'failed', 1],
