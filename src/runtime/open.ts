@@ -163,14 +163,9 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
     const { client, connect } = await openRedis(address, log);
     await reach('Redis', connect());
     closers.push(() => client.destroy());
-    const policy = preset.writesProbes
-      ? await checkRedis(client, `${prefix}ptk:check:`)
-      : undefined;
-    if (policy !== undefined && policy !== 'noeviction')
-      log.warn(
-        { policy },
-        'Redis evicts keys before they expire when it is full: set maxmemory-policy to noeviction',
-      );
+    // A command only reads, or is refused at its first write.
+    if (config.registers && config.keyStore === 'redis')
+      await checkRedis(client, `${prefix}ptk:check:`);
     return client;
   };
   const redis =

@@ -1,3 +1,4 @@
+import { invalid } from '../../shared/core/errors.ts';
 import { fullTopicName } from '../../shared/core/message.ts';
 import { hasSink } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
@@ -281,7 +282,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
   const hasQueue = isLocal
     ? emulators.tasks !== undefined && (!isPostgres || queues.length > 0)
     : queues.length > 0;
-  const named = overrides.store ?? (overrides.redis ? 'redis' : settings.STORE);
+  const named = overrides.store ?? defaultStoreOf(overrides, settings);
   const keyStore = named === 'firestore' || named === 'postgres' ? 'database' : named;
   const lacksDatabase =
     program === 'dedup' && !isPostgres && (keyStore === 'redis' || settings.DEDUP_MODE === 'off');
@@ -302,7 +303,6 @@ export function configOf(program: Program, environment: Environment, overrides: 
     postgres,
     /** Where dedup records are kept. */
     keyStore,
-    hasRedis: Boolean(overrides.redis),
     /** A program that uses a separate key store may have no database. */
     hasDatabase:
       isPostgres ||
@@ -358,6 +358,15 @@ export function configOf(program: Program, environment: Environment, overrides: 
       { named: queues, used: taskQueues, hasQueue },
     ),
   };
+}
+
+/** @throws INVALID_SETTINGS if either default could lose the keys of an existing program */
+function defaultStoreOf({ redis, database, firestore }: Overrides, { STORE }: Settings): string {
+  if (!redis) return STORE;
+  if (!database && !firestore) return 'redis';
+  throw invalid(
+    `connect: with redis beside ${database ? 'database' : 'firestore'}, set store. store: 'two-tier' keeps the keys in the database, with Redis as a cache. store: 'redis' keeps them only in Redis, and does not read those in the database. A program that has already run with these options writes store: 'redis' to keep its keys`,
+  );
 }
 
 interface ConfigSources {

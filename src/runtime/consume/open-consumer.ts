@@ -46,7 +46,6 @@ import {
 } from './handled-dead-letters.ts';
 import { executorOf, inputBy } from './handler.ts';
 import { hooksOf } from './hooks.ts';
-import { warnIfKeyStoreChanged } from './key-store-check.ts';
 import { keepingLastDelivery } from './last-delivery.ts';
 import {
   type Consumer,
@@ -103,7 +102,6 @@ export async function openSubscriptionConsumer<Transaction>(
   const layers = await openLayers(assembly, resolved, keyed);
   const { fromBroker, fromStore } = wrap(assembly, layers, keyed.keys, storing);
 
-  await warnIfKeyStoreChanged(context, consumer, context.resources.hasCreated(config.name));
   const retryParts = lazy(() => retryPartsOf(context, consumer.mode === 'inbox'));
   if (!context.config.preset.opensOnDemand) await retryParts();
   const { concurrency, maxExtensionMs } = readOptions(pullOptions, config.pull);

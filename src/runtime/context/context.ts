@@ -3,7 +3,7 @@ import type { Broker } from '../../shared/backends/google/broker.ts';
 import type { TaskQueues } from '../../shared/backends/google/task-queues.ts';
 import type { RedisStore } from '../../shared/backends/redis/store.ts';
 import type { KeyStore, Store } from '../../shared/backends/store/store.ts';
-import { invalid } from '../../shared/core/errors.ts';
+import { invalid, rethrowUnless } from '../../shared/core/errors.ts';
 import { type Lazy, lazy } from '../../shared/core/lazy.ts';
 import { consumerIn } from '../../shared/core/message.ts';
 import type { Log, Meter, Publisher, RecordStore, System } from '../../shared/core/ports.ts';
@@ -24,6 +24,7 @@ import { createForwarding, type Forwarding } from './forwarding.ts';
 import { createOwnWrites, type ProcessWrites } from './own-writes.ts';
 import type { EmbeddedEmulator, KeptRegistries, Ports, SchemaValidators } from './ports.ts';
 import { createProjectGuard, type ProjectGuard } from './project-guard.ts';
+import { probe } from './readiness.ts';
 import { restoringResources } from './recreate-resources.ts';
 import { createRegistration, type OwnRegistration } from './registration.ts';
 import type { Resources } from './resources.ts';
@@ -240,9 +241,19 @@ export function createRuntimeContext<Transaction>(
   const readAnew = async (limit = maxRegistrations) => readRegistry(await store(), limit);
   const registry = ports.keptRegistries ? readingOnce(readAnew, ports.keptRegistries) : readAnew;
 
+  /** A worker also starts while Redis is down. Its first write then makes the check. */
+  const checkEviction = async () => {
+    const checking = (await redis()).checkEviction?.();
+    if (!checking) return;
+    await probe(config.settings, system.clock, 'Redis', checking).catch((error: unknown) =>
+      rethrowUnless(error, 'STORE_UNAVAILABLE'),
+    );
+  };
+
   const records = lazy(async () => {
     const opened = await openRecords();
     if (preset.writesProbes) await checkStore(opened, system);
+    else if (keyStore === 'redis' && config.registers) await checkEviction();
     return opened;
   });
 

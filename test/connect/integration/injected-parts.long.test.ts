@@ -115,7 +115,7 @@ describe('clients and stores passed to connect', () => {
       publisher.publish('orders', { key: 'left', text: 'left', stream: 's' }, { transaction }),
     );
     const redis = await connectedRedis(inject('redisUrl'));
-    const ptk = await connected({ redis });
+    const ptk = await connected({ redis, store: 'redis' });
     onTestFinished(() => ptk.close().then(() => redis.destroy()));
     const { got, handle, until } = recorder();
     await ptk.subscribe('orders', handle);

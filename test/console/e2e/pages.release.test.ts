@@ -273,8 +273,6 @@ describe('a redrive with keys in Redis', () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk, 'dead');
     const { messageId = '' } = await ptk.publish('dead', { text: 'a' });
-    const warnings: object[] = [];
-    const log = { ...silentLog, warn: (fields: object) => void warnings.push(fields) };
     const environment = {
       GOOGLE_CLOUD_PROJECT: ptk.projectId,
       STORE: 'redis',
@@ -284,13 +282,13 @@ describe('a redrive with keys in Redis', () => {
       emulator: emulator(),
       project: ptk.projectId,
       environment,
-      log,
+      log: silentLog,
     });
-    await fetchPage(
+    const { markup } = await fetchPage(
       `${url}dead-letters`,
       {},
       { action: 'letters.redrive', as: 'keep-old', ids: messageId, subscription: 'dead' },
     );
-    expect(warnings).toContainEqual({ policy: 'allkeys-lru' });
+    expect(markup).toContain('maxmemory-policy allkeys-lru');
   });
 });

@@ -225,7 +225,7 @@ describe('with dedup keys only in Redis', () => {
     const consumer = `${newKeyPrefix()}billing`;
     for (const _ of upTo(2)) {
       const meter = keptMeter();
-      const ptk = await connectedAnew({ redis, meter });
+      const ptk = await connectedAnew({ redis, store: 'redis', meter });
       const { handle, until } = recorder();
       await ptk.subscribe(consumer, handle, { topic: 'orders' });
       const key = machine.randomId();

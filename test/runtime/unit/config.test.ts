@@ -165,3 +165,12 @@ describe('the destination of a dead letter', () => {
     },
   );
 });
+
+test.each(['database', 'firestore'])('with redis beside %s, the store must be chosen', (name) => {
+  const storeOf = (options: object) =>
+    configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' }, { redis: {}, ...options }).keyStore;
+  expect(() => storeOf({ [name]: {} })).toThrow(
+    /'two-tier'.*writes store: 'redis' to keep its keys/,
+  );
+  expect([storeOf({}), storeOf({ [name]: {}, store: 'redis' })]).toEqual(['redis', 'redis']);
+});

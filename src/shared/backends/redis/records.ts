@@ -1,5 +1,5 @@
 import { invalid } from '../../core/errors.ts';
-import { warnOfIgnored } from '../../core/ignored-members.ts';
+import { refuseIgnored } from '../../core/ignored-members.ts';
 import { tryParseJson } from '../../core/json.ts';
 import type { RecordStore, Revised, Stored } from '../../core/ports.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
@@ -36,8 +36,7 @@ const getScript = script(`${get}\n${told}`);
  * but needs a second call to get the age of an existing claim. The first `SET` may fail, so that a
  * full or read-only server still reports duplicates.
  */
-const putScript =
-  script(`if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
+const put = `if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
 local e=ARGV[1]
 if e=='' and ARGV[4]~='' then
 local r=redis.pcall('SET',KEYS[1],ARGV[2],'PX',ARGV[4],'NX') if r and r.ok then return 'written' end
@@ -46,7 +45,19 @@ ${get}
 if v and (e=='' or string.sub(v,1,#e)~=e) or not v and e~='' then ${told} end
 if ARGV[4]~='' then redis.call('SET',KEYS[1],ARGV[2],'PX',ARGV[4])
 else ${now} redis.call('SET',KEYS[1],ARGV[2]..'@'..now..ARGV[3]) end
-return 'written'`);
+return 'written'`;
+const putScript = script(put);
+
+/** Memorystore blocks `CONFIG`. Other hosts deny `INFO` or omit the policy, which is then empty. */
+const readPolicy = `local info=redis.pcall('INFO','memory')
+local policy=type(info)=='string' and string.match(info,'maxmemory_policy:([%w-]+)') or ''`;
+/** Ends a script with `evicts` and the policy, if that policy is known to delete keys early. */
+const unlessEvicting = `${readPolicy}
+if string.find(policy,'^volatile%-') or string.find(policy,'^allkeys%-') then return 'evicts '..policy end`;
+
+/** A store's writes check the policy until one has passed, which needs no further round trip. */
+const firstPutScript = script(`${unlessEvicting}\n${put}`);
+const policyScript = script(`${unlessEvicting}\nreturn ''`);
 
 /**
  * ARGV: the revision, the value's parts before and after its timestamp, the TTL, and optionally the
@@ -61,23 +72,24 @@ if left<=0 then ${told} end
 redis.call('SET',KEYS[1],ARGV[2]..'@'..at..ARGV[3],'PX',left)
 return 'written'`);
 
-const probeScript = script(`local info=redis.pcall('INFO','memory')
-local policy=type(info)=='string' and string.match(info,'maxmemory_policy:([%w-]+)') or ''
+const probeScript = script(`${readPolicy}
 return redis.call('PTTL',KEYS[1])..' '..policy`);
 
 /**
  * Stores records in Redis:
  * `redisRecordStore(await createClient(redisClientOptions({ url })).connect(), 'ptk:dedup:')`.
  * @param prefix prepended to every key
- * @throws INVALID_SETTINGS unless the client is connected
+ * @throws INVALID_SETTINGS unless the client is connected. `put` throws it if the server's
+ * `maxmemory-policy` evicts keys
  */
 export function redisRecordStore<R extends Revised>(
   client: RedisClient,
   prefix: string,
   options?: RedisStoreOptions,
 ): RecordStore<R> {
-  warnOfIgnored('redisRecordStore', options);
+  refuseIgnored('redisRecordStore', options);
   const scripts = scriptsOn(client, 'redisRecordStore', options);
+  let writing = firstPutScript;
   return {
     async get(key) {
       const name = nameIn(prefix, key);
@@ -90,7 +102,9 @@ export function redisRecordStore<R extends Revised>(
       const [head, tail] = [`${version}\n`, `\n${jsonOf(record)}`];
       const start = expected === 'absent' ? '' : `${expected}\n`;
       const args = kept ? [start, head + kept + tail, '', kept] : [start, head, tail, ''];
-      const reply = await scripts.write(putScript, name, args);
+      const reply = await scripts.write(writing, name, args);
+      refuseEviction(reply);
+      writing = putScript;
       return reply === 'written' ? { version } : { conflict: answerOf<R>(name, reply).stored };
     },
   };
@@ -125,10 +139,11 @@ export function redisDoneCache<R extends DedupRecord = DedupRecord>(
 }
 
 /**
- * Writes a probe record and verifies its TTL: `await checkRedis(client, 'ptk:check:')`.
- * @returns the server's `maxmemory-policy`, if readable; any policy other than `noeviction` can
- * evict records early
- * @throws INVALID_SETTINGS if the TTL is missing or wrong; STORE_UNAVAILABLE
+ * Verifies a server for `redisRecordStore` by writing a probe record:
+ * `await checkRedis(client, 'ptk:check:')`. A cache for `twoTierRecordStore` needs no check.
+ * @returns the server's `maxmemory-policy`, if readable
+ * @throws INVALID_SETTINGS if that policy evicts keys, or the probe's TTL is missing or wrong;
+ * STORE_UNAVAILABLE
  */
 export async function checkRedis(client: RedisClient, prefix: string): Promise<string | undefined> {
   const keepMs = 60_000;
@@ -146,6 +161,17 @@ export async function checkRedis(client: RedisClient, prefix: string): Promise<s
       `Redis keeps ${prefix}probe with a time to live of ${ttlMs} ms; it was asked for ${keepMs}`,
     );
   return policy === '' ? undefined : policy;
+}
+
+/** The check of a store's first write, without the write. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
+export const checkEviction = async (client: RedisClient, key: string): Promise<void> =>
+  refuseEviction(await scriptsOn(client, 'checkEviction').run(policyScript, key, []));
+
+function refuseEviction(reply: string): void {
+  if (reply.startsWith('evicts '))
+    throw invalid(
+      `Redis has the maxmemory-policy ${reply.slice('evicts '.length)}, so it evicts keys when it is full, and their duplicates would run again. Set maxmemory-policy to noeviction, or use Redis as a cache in front of the database: store: 'two-tier', STORE=two-tier or twoTierRecordStore`,
+    );
 }
 
 /** The first `~` of a document id, which ends the consumer's name, is a `:` in Redis. */

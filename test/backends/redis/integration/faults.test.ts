@@ -141,11 +141,6 @@ describe('Redis, out of memory', () => {
   });
 
   test('conformance 96: volatile-lru evicts dedup records, so a redelivery runs again', async () => {
-    const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
-    await client.configSet({
-      'maxmemory-policy': 'volatile-lru',
-      maxmemory: String(used + 1024 * 1024),
-    });
     const { runs, deliver } = worker(client);
     await deliver('evicted');
     await redisRecordStore<Revised>(client, 'kept:').put(
@@ -154,6 +149,12 @@ describe('Redis, out of memory', () => {
       'absent',
       'forever',
     );
+    // A store refuses this policy until its first write has passed.
+    const used = Number(/used_memory:(\d+)/.exec(await client.info('memory'))?.[1]);
+    await client.configSet({
+      'maxmemory-policy': 'volatile-lru',
+      maxmemory: String(used + 1024 * 1024),
+    });
     const [recordKey = ''] = await client.keys('ptk:dedup:*');
     expect(recordKey).not.toBe('');
     for (let filler = 0; (await client.exists(recordKey)) === 1; filler++) {

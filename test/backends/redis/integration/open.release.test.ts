@@ -7,7 +7,6 @@ import type { Environment } from '../../../../src/shared/core/options.ts';
 import { startRedisCluster } from '../../../support/servers/redis-cluster.ts';
 import {
   addressAuthority,
-  startRedisServer,
   startSecureRedisServer,
   testAuthority,
 } from '../../../support/servers/redis-server.ts';
@@ -69,15 +68,5 @@ describe('the store that a deployable opens', () => {
         });
         await expectCertificateRefused({ REDIS_URL: url, REDIS_CA_FILE: file });
       }));
-  });
-
-  test.each([
-    ['noeviction', []],
-    ['volatile-lru', [{ policy: 'volatile-lru' }]],
-  ])('with maxmemory-policy %s logs the warnings %j', async (policy, warnings) => {
-    const server = await startRedisServer('--maxmemory-policy', policy);
-    expect(await claimedWith({ REDIS_URL: server.url }).finally(() => server.kill())).toEqual(
-      warnings,
-    );
   });
 });

@@ -138,12 +138,13 @@ test('a record whose TTL was removed is unreadable and cannot be claimed', async
 });
 
 describe('checkRedis', () => {
-  test('returns the eviction policy of the server', async () => {
+  test('refuses a policy that evicts, and accepts one that it cannot read', async () => {
     const server = await startRedisServer('--maxmemory-policy', 'volatile-lru');
     const client = await connect(server.url);
-    expect(await checkRedis(client, 'ptk:dedup:')).toBe('volatile-lru');
+    await expect(checkRedis(client, 'ptk:dedup:')).rejects.toThrow('volatile-lru');
     await client.configSet('maxmemory-policy', 'noeviction');
     expect(await checkRedis(client, 'ptk:dedup:')).toBe('noeviction');
+    await client.configSet('maxmemory-policy', 'allkeys-lru');
     await client.sendCommand(['ACL', 'SETUSER', 'default', '-info']);
     expect(await checkRedis(client, 'ptk:dedup:')).toBeUndefined();
     client.destroy();
