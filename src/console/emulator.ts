@@ -6,23 +6,22 @@ import {
   type Routes,
   startEmulator as startWithRoutes,
 } from '../emulator/server.ts';
-import { warnOfIgnored } from '../shared/core/ignored-members.ts';
-import { warnOnce } from '../shared/core/warn-once.ts';
-import { ignoredOptionWarningsOf } from './decide-ignored-emulator-options.ts';
+import { checkedOptions } from '../shared/core/option-checks.ts';
+import { emulatorShape } from './emulator-options.ts';
 
 /**
  * Starts Pub/Sub, Firestore and Cloud Tasks in this process, on loopback unless `host` says
  * otherwise.
  *
+ * @throws INVALID_SETTINGS for an unknown option
  * @throws Error if a port is in use, the data folder cannot be used, or a fault rule, host or URL
  *   is invalid; the message names the cause
  */
-export function startEmulator<T extends Time = Time>(
+export async function startEmulator<T extends Time = Time>(
   options: EmulatorOptions & { time?: T } = {},
 ): Promise<Emulator<T>> {
-  warnOfIgnored('startEmulator', options);
-  for (const warning of ignoredOptionWarningsOf(options)) warnOnce(undefined, warning);
-  return startWithRoutes(options, consoleRoutes());
+  const checked = checkedOptions('startEmulator', options, emulatorShape);
+  return await startWithRoutes(checked, consoleRoutes());
 }
 
 /**

@@ -4,7 +4,7 @@ import { committed } from '../shared/backends/firestore/versions.ts';
 import { codeOf } from '../shared/backends/google/grpc.ts';
 import { ack, deadLetter, type Verdict } from '../shared/core/delivery.ts';
 import { ToolkitError, textOf } from '../shared/core/errors.ts';
-import { warnOfIgnored } from '../shared/core/ignored-members.ts';
+import { refuseIgnored } from '../shared/core/ignored-members.ts';
 import type { System } from '../shared/core/ports.ts';
 import { jittered, pause, system as realSystem, withTimeout } from '../shared/core/time.ts';
 
@@ -59,7 +59,7 @@ export async function createOnce<Ref extends CreatableDocument>(
   data: WrittenTo<Ref>,
   options: CreateOnceOptions<Ref> = {},
 ): Promise<Verdict> {
-  warnOfIgnored('createOnce', options);
+  refuseIgnored('createOnce', options);
   const { same, system = realSystem, storeTimeoutMs = 10_000 } = options;
   const { clock } = system;
   const untilMs = clock.monotonicMs() + storeTimeoutMs;

@@ -7,7 +7,7 @@ import {
   type SubscriptionFacts,
 } from '../shared/backends/transports/subscription.ts';
 import { invalid, textOf } from '../shared/core/errors.ts';
-import { warnOfIgnored } from '../shared/core/ignored-members.ts';
+import { refuseIgnored } from '../shared/core/ignored-members.ts';
 import { guardedLog } from '../shared/core/observers.ts';
 import { type Options, readOptions } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
@@ -42,7 +42,7 @@ export async function checkedSubscription(
   subscription: ReadSubscription,
   check: SubscriptionCheck,
 ): Promise<SubscriptionFacts | undefined> {
-  warnOfIgnored('checkedSubscription', check);
+  refuseIgnored('checkedSubscription', check);
   const { options, log } = check;
   const settings = readOptions(dedupOptions, options);
   return await checked(subscription, log, 'dedup', (facts) => checkSubscription(facts, settings));
@@ -55,12 +55,12 @@ export async function checkedSubscription(
  * `await checkedFifoSubscription(pubsub.subscription('orders'), { early: 'park', leaseMs: 60_000, log: console })`
  * @throws INVALID_SETTINGS listing every incompatible setting
  */
-export const checkedFifoSubscription = (
+export const checkedFifoSubscription = async (
   subscription: ReadSubscription,
   { log, ...rules }: FifoSubscriptionRules & { readonly log: Log },
 ): Promise<SubscriptionFacts | undefined> => {
-  warnOfIgnored('checkedFifoSubscription', rules, log);
-  return checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
+  refuseIgnored('checkedFifoSubscription', rules);
+  return await checked(subscription, log, 'fifo', (facts) => checkFifoSubscription(facts, rules));
 };
 
 async function checked(

@@ -114,13 +114,7 @@ export function createApplications(emulator: Emulator, resetTime?: () => void) {
         return open(options);
       }
       rejectCloudClients(options);
-      const joining = join(options, open, warn).catch((error: unknown) => {
-        if (!Object(error).lacksTemporarySchema) throw error;
-        warn(
-          `this connection uses its real schema, and gets neither manual time nor a clean state: ${textOf(error)}`,
-        );
-        return open(options);
-      });
+      const joining = join(options, open, warn);
       opening.add(joining);
       return joining.finally(() => opening.delete(joining));
     },

@@ -23,7 +23,11 @@ function shown(value: unknown): string {
 /** The ms that `advance` adds to a clock; `Infinity` runs every timer. @throws Error */
 export function stepMsOf(step: unknown): number {
   const stepMs = addedMsOf(step);
-  if (!Number.isNaN(stepMs)) return stepMs;
+  if (stepMs >= 0) return stepMs;
+  if (stepMs < 0)
+    throw new Error(
+      `advance: the step is ${stepMs}, and manual time never goes back. Pass an earlier start to manualTime, or resetTime: true to useEmulator; for a time that may have passed, use Math.max(step, 0)`,
+    );
   throw new Error(`advance: the step is ${shown(step)}; it must be a number of ms`);
 }
 

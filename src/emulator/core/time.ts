@@ -26,8 +26,8 @@ export type Time = Clock & {
 export type ManualTime = Time & {
   /**
    * Moves time forward, running the timers on the way in order, each at its due time. It waits for
-   * the handlers of `connect` that they start. A negative step leaves the time as it is.
-   * @throws Error unless `ms` is a finite number
+   * the handlers of `connect` that they start.
+   * @throws Error unless `ms` is a number from 0
    */
   advance(ms: number): Promise<void>;
   /**
@@ -163,13 +163,6 @@ function afterIdle(idleMs: number, run: () => void): () => void {
  */
 const maxIdleWaitMs = 250;
 
-function warnOfStepBack(): void {
-  process.emitWarning(
-    'advance was given a negative step, and manual time never goes back; pass an earlier start to manualTime, or resetTime: true to useEmulator',
-    { code: 'PTK_IGNORED_OPTION' },
-  );
-}
-
 /** Sets the date and time of a manual clock back. Each timer keeps its remaining wait. */
 type SetBack = (toMs: number) => void;
 
@@ -205,12 +198,8 @@ export function manualTime(startAtMs = Date.UTC(2026, 0, 1)): ManualTime {
     }
   };
   const outside = new Set<Parameters<ManualTime['waitFor']>[0]>();
-  let hasSteppedBack = false;
   const advance = async (ms: number) => {
-    const stepMs = stepMsOf(ms);
-    if (stepMs < 0 && !hasSteppedBack) warnOfStepBack();
-    hasSteppedBack ||= stepMs < 0;
-    const untilMs = steadyMs + stepMs;
+    const untilMs = steadyMs + stepMsOf(ms);
     const waits = [...outside].map((begin) => begin());
     const waitForOutside = async (step: AdvanceStep) => {
       for (const wait of waits) await wait(step);

@@ -1,5 +1,5 @@
 import { errorCodeOf, type Failure, rethrowUnless, textOf } from '../core/errors.ts';
-import { warnOfIgnored } from '../core/ignored-members.ts';
+import { refuseIgnored } from '../core/ignored-members.ts';
 import type { PayloadStore, QueueState } from '../core/ports.ts';
 import { withStoreTimeouts } from '../core/time.ts';
 import { awaitsTask } from './decide.ts';
@@ -71,7 +71,7 @@ const maxListed = 100;
  * const { rearmed, failed } = await repair();
  */
 export function createRepair(parts: RepairParts): () => Promise<Repaired> {
-  warnOfIgnored('createRepair', parts);
+  refuseIgnored('createRepair', parts);
   const resolved = resolveDelayParts(parts);
   const { scheduler, payloads, queues, system, storeTimeoutMs } = resolved;
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);

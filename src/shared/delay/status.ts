@@ -1,5 +1,5 @@
 import { rethrowUnless, textOf } from '../core/errors.ts';
-import { warnOfIgnored } from '../core/ignored-members.ts';
+import { refuseIgnored } from '../core/ignored-members.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { hash } from '../core/message.ts';
 import { latenessBoundsMs } from '../core/metrics.ts';
@@ -115,7 +115,7 @@ const closeMs = 1_000;
  * const release = createRelease({ ...parts, onPublished: lateness.add });
  */
 export function createLateness(parts: LatenessParts, level: 'info' | 'debug' = 'info'): Lateness {
-  warnOfIgnored('createLateness', parts);
+  refuseIgnored('createLateness', parts);
   parts = withGuardedObservers(parts);
   const { store, system, log } = parts;
   const { clock } = system;
@@ -223,7 +223,7 @@ const nothingIfDown = (error: unknown): undefined => {
 export function createDelayStatus(
   parts: DelayStatusParts,
 ): (hours: number) => Promise<DelayStatus> {
-  warnOfIgnored('createDelayStatus', parts);
+  refuseIgnored('createDelayStatus', parts);
   const { scheduler, queues, system } = parts;
   const { storeTimeoutMs } = readOptions(delayOptions, parts.options);
   const ledger = withStoreTimeouts(parts.ledger, system.clock, storeTimeoutMs);

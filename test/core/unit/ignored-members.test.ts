@@ -1,6 +1,6 @@
-import { expect, expectTypeOf, onTestFinished, test, vi } from 'vitest';
+import { expect, expectTypeOf, test, vi } from 'vitest';
+import type { createOnce } from '../../../src/documents/create-once.ts';
 import type { DelaysParts } from '../../../src/entry/delays.ts';
-import type { EmulatorOptions } from '../../../src/entry/emulator.ts';
 import type { IdempotencyKeyParts } from '../../../src/entry/express.ts';
 import type * as Main from '../../../src/entry/index.ts';
 import {
@@ -18,42 +18,26 @@ import type { RedisStoreOptions } from '../../../src/entry/redis.ts';
 import type { CloudTasksParts } from '../../../src/entry/tasks.ts';
 import type { TwoTierParts } from '../../../src/entry/two-tier.ts';
 import type { knownMembers } from '../../../src/shared/core/ignored-members.ts';
-import { keptDeadLetters, memoryFifoStore } from '../../../src/testing/doubles.ts';
+import type { Message } from '../../../src/shared/core/message.ts';
+import {
+  keptDeadLetters,
+  silentLog as log,
+  memoryFifoStore,
+} from '../../../src/testing/doubles.ts';
 import { sqlStreams } from '../../support/fakes/sql-like-stores.ts';
 
 const unused = () => Promise.reject(new Error('unused'));
 const store = { get: unused, put: unused };
 const publisher = { publish: async () => ['1'] };
 
-function warnings() {
-  const texts: string[] = [];
-  const emitted = vi
-    .spyOn(process, 'emitWarning')
-    .mockImplementation((text) => void texts.push(String(text)));
-  onTestFinished(() => emitted.mockRestore());
-  return {
-    texts,
-    log: {
-      debug() {},
-      info() {},
-      warn: (_: object, text: string) => void texts.push(text),
-      error() {},
-    },
-  };
-}
-
 test.each([
-  [{ keyof: () => 'a' }, 'createDedup has no "keyof", so it is ignored. Did you mean keyOf?'],
-  [
-    { ttlSeconds: 60 },
-    'createDedup has no "ttlSeconds", so it is ignored. Numeric options belong in options',
-  ],
-  [{ onPoison: 'block' }, 'createDedup has no "onPoison", so it is ignored.'],
-])('a factory warns once of a member that it ignores: %j', (more, text) => {
-  const { texts, log } = warnings();
-  for (const consumer of ['a', 'b'])
-    createDedup({ consumer, store, system, log, ...more } as never);
-  expect(texts).toEqual([expect.stringContaining(text)]);
+  [{ keyof: () => 'a' }, /^createDedup has no option keyof; .*Did you mean keyOf\?$/],
+  [{ ttlSeconds: 60 }, /ttlSeconds; .*Numeric options belong in options$/],
+  [{ onPoison: 'block' }, /^createDedup has no option onPoison; there are consumer, /],
+])('a factory refuses a member that it would ignore: %j', (more, text) => {
+  expect(() => createDedup({ consumer: 'a', store, system, log, ...more } as never)).toThrow(
+    expect.objectContaining({ code: 'INVALID_SETTINGS', message: expect.stringMatching(text) }),
+  );
 });
 
 test.each([
@@ -72,55 +56,62 @@ test.each([
 ] as const)('%s refuses %s', (taker, name) => {
   const parts = {
     system,
-    log: warnings().log,
+    log,
     store: memoryFifoStore(system.clock),
     deadLetters: keptDeadLetters(),
     [name]: true,
   };
   expect(() =>
     ({ createDedup, createFifo, startPull, 'a relay': startRelay })[taker](parts as never),
-  ).toThrow(`${taker} does not take ${name}; remove it`);
+  ).toThrow(`${taker} has no option ${name};`);
 });
 
-test('shared dependencies and undefined members cause no warning', () => {
-  const { texts, log } = warnings();
-  createDedup({
-    consumer: 'a',
-    store,
-    system,
-    log,
-    publisher,
-    deadLetters: publisher,
-    other: undefined,
-  } as never);
-  expect(texts).toEqual([]);
+test('shared dependencies and undefined members are accepted', () => {
+  const shared = { system, log, publisher, deadLetters: publisher, other: undefined };
+  expect(createDedup({ ...shared, consumer: 'a', store } as never)).toBeTypeOf('function');
 });
 
-test('without a logger, the warning is a Node process warning', () => {
-  const { texts } = warnings();
-  createRepair({ ledger: {}, scheduler: {}, queues: [], system, payload: {} } as never);
-  expect(texts).toEqual([expect.stringContaining('Did you mean payloads?')]);
+test('a misspelled shared dependency is refused', () => {
+  const parts = { ledger: {}, scheduler: {}, queues: [], system, payload: {} };
+  expect(() => createRepair(parts as never)).toThrow('Did you mean payloads?');
 });
 
-test('a draft with an unknown member is published, with a warning', async () => {
-  const { texts, log } = warnings();
-  await createPublisher({ publisher, topic: 'orders', system })({
-    data: 'a',
-    deliverAt: new Date(),
-  } as never);
-  const sequencer = createSequencer({
-    streams: { ...sqlStreams, look: unused, append: unused },
-    publisher,
-    system,
-    log,
-  } as never);
-  await sequencer
-    .publish({ topic: 'orders', stream: 's', data: 'a', delay: 5 } as never)
-    .catch(() => {});
-  expect(texts).toEqual([
-    expect.stringContaining('Did you mean deliverAtMs?'),
-    expect.stringContaining('Did you mean delayMs?'),
-  ]);
+test.each([
+  [{ deliverAt: new Date(0) }, 'Did you mean deliverAtMs?'],
+  [{ delay: 5 }, 'Did you mean delayMs?'],
+  [{ idempotencyKey: 'a' }, 'Use key'],
+  [{ messageId: 'a' }, 'use key'],
+  [{ id: 17, total: 20 }, 'json for your own fields'],
+  [{ stream: 's' }, 'createSequencer'],
+  [{ topic: 'other' }, 'Pass it to createPublisher'],
+])('a draft with %j is refused, and not published', async (more, text) => {
+  const sent = vi.fn(publisher.publish);
+  const publish = createPublisher({ publisher: { publish: sent }, topic: 'orders', system });
+  await expect(publish({ data: 'a', ...more } as never)).rejects.toThrow(text);
+  expect(sent).not.toHaveBeenCalled();
+});
+
+test('a draft for the sequencer is refused before it is numbered', async () => {
+  const streams = { ...sqlStreams, look: unused, append: unused };
+  const sequencer = createSequencer({ streams, publisher, system, log } as never);
+  await expect(
+    sequencer.publish({ topic: 'orders', stream: 's', data: 'a', delay: 5 } as never),
+  ).rejects.toThrow('Did you mean delayMs?');
+});
+
+test('a received message can be spread into a draft, and hides no mistake', async () => {
+  const message: Message = {
+    messageId: '7',
+    data: Buffer.from('a'),
+    attributes: { 'ptk-key': 'order-17' },
+    orderingKey: '',
+    publishTimeMs: 1,
+    subscription: 'projects/p/subscriptions/s',
+    deliveryAttempt: 2,
+  };
+  const publish = createPublisher({ publisher, topic: 'orders', system });
+  expect(await publish({ ...message })).toEqual({ messageId: '1', key: 'order-17' });
+  await expect(publish({ ...message, delay: 5 } as never)).rejects.toThrow('delayMs');
 });
 
 test('knownMembers lists every member of the parameter types', () => {
@@ -148,7 +139,9 @@ test('knownMembers lists every member of the parameter types', () => {
     | Unknown<'createDelayStatus', Main.DelayStatusParts>
     | Unknown<'createLateness', Main.LatenessParts>
     | Unknown<'cloudTasksScheduler', CloudTasksParts>
-    | Unknown<'startEmulator', EmulatorOptions>
+    | Unknown<'createPublisher', Parameters<typeof createPublisher>[0]>
+    | Unknown<'createOnce', NonNullable<Parameters<typeof createOnce>[2]>>
+    | Unknown<'an outbox draft', Main.OutboxDraft>
     | Unknown<'a draft', Main.Draft>
   >().toBeNever();
 });

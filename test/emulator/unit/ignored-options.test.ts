@@ -1,18 +1,15 @@
 import { expect, test } from 'vitest';
-import { ignoredOptionWarningsOf } from '../../../src/console/decide-ignored-emulator-options.ts';
+import { startEmulator } from '../../../src/entry/emulator.ts';
 
 test.each([
+  [{ prodution: true }, 'Did you mean production?'],
+  [{ queues: [] }, 'startEmulator has no option queues'],
   [{ firestore: { strict: true } }, 'It belongs at the top level, { strict }'],
-  [{ tasks: { appEngineUrl: 'http://127.0.0.1:1' } }, 'no option tasks.appEngineUrl'],
+  [{ indexes: {} }, 'It belongs at firestore.indexes'],
   [{ ports: { pubSub: 8085 } }, 'Did you mean pubsub?'],
-  [{ firestore: { rules: '' } }, 'There are lockTimeoutMs, indexes'],
-  [{ pubsub: { ordering: true } }, 'pubsub.ordering; it must be batch or strict'],
-])('the options %j get a warning', (options, text) => {
-  expect(ignoredOptionWarningsOf(options as never)).toEqual([expect.stringContaining(text)]);
-});
-
-test('known and undefined nested options get no warning', () => {
-  const pubsub = { ordering: 'strict', exactlyOnce: undefined, other: undefined };
-  const options = { pubsub, ports: { tasks: 0 }, faults: { seed: 1, rules: [] } };
-  expect(ignoredOptionWarningsOf(options as never)).toEqual([]);
+  [{ ports: 8085 }, 'ports is 8085; it must be an object'],
+  [{ firestore: { rules: '' } }, 'there are lockTimeoutMs, indexes'],
+  [{ pubsub: { ordering: true } }, 'pubsub.ordering is true; it must be batch or strict'],
+])('the options %j are refused', async (options, text) => {
+  await expect(startEmulator(options as never)).rejects.toThrow(text);
 });

@@ -1,5 +1,5 @@
 import { runInNewContext } from 'node:vm';
-import { expect, onTestFinished, test, vi } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { manualTime } from '../../../src/entry/emulator.ts';
 
 const march = Date.UTC(2026, 2, 1);
@@ -55,15 +55,8 @@ test('an infinite step runs every timer that has a time, and stops at the last o
   expect([ran, time.nowMs()]).toEqual([[5, hourMs], march + hourMs]);
 });
 
-test('negative steps leave the time as it is, with one warning', async () => {
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {});
-  onTestFinished(() => warn.mockRestore());
-  const time = manualTime(march);
-  for (const step of [-1, -hourMs]) await time.advance(step);
-  expect(time.nowMs()).toBe(march);
-  expect(warn.mock.calls).toEqual([
-    [expect.stringContaining('never goes back'), expect.anything()],
-  ]);
+test('a negative step is refused', async () => {
+  await expect(async () => manualTime(march).advance(-1)).rejects.toThrow('never goes back');
 });
 
 test('a timer without a valid time is refused, and other timers still run', async () => {

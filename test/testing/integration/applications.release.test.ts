@@ -103,18 +103,9 @@ describe.each(['Firestore', 'Postgres'])('on %s, equal tests have equal results'
   );
 });
 
-test('emulator: true starts a separate emulator, which keeps its data between tests', async () => {
-  const { emulator, hook, startApp, warnings } = await startedSuite();
-  const { ptk, handled } = await startApp({ emulator: true });
-  onTestFinished(() => ptk.close());
-  expect(emulator().pubsub.topics()).toEqual([]);
-  for (const _ of [1, 2]) {
-    await ptk.publish('orders', { key: 'a', json: 'a' });
-    await ptk.settled();
-    await hook('afterEach');
-  }
-  expect(handled).toEqual(['a']);
-  expect(warnings).toEqual([expect.stringContaining('separate emulator')]);
+test('emulator: true is refused, because it would escape the time and the resets', async () => {
+  const { startApp } = await startedSuite();
+  await expect(startApp({ emulator: true })).rejects.toThrow('Omit the option in tests');
 });
 
 test('the connections of a test share a temporary schema, and the real schema is unchanged', async () => {
@@ -124,7 +115,7 @@ test('the connections of a test share a temporary schema, and the real schema is
   const real = await startApp({ ...options(), emulator: emulator() });
   await real.expectCleanRun();
   await real.ptk.close();
-  expect(warnings).toEqual([expect.stringContaining('does not reset the Postgres schema')]);
+  expect(warnings).toEqual([]);
   const rows = await rowVersionsOf(id);
   await hook('afterEach');
 
@@ -137,21 +128,12 @@ test('the connections of a test share a temporary schema, and the real schema is
   expect(await rowVersionsOf(id)).toEqual(rows);
 });
 
-test('a database user who may not create a schema keeps the real schema, and is told the grant', async () => {
-  const { emulator, startApp, warnings } = await startedSuite();
-  const schema = schemaOf(newProjectId());
-  await (await startApp({ ...databaseIn(schema), emulator: emulator() })).ptk.close();
-  await testPool().query(
-    `GRANT USAGE ON SCHEMA ${schema} TO pg_monitor; GRANT ALL ON ALL TABLES IN SCHEMA ${schema} TO pg_monitor`,
+test('a database user who may not create a schema is refused, and told the grant', async () => {
+  const { startApp } = await startedSuite();
+  const pool = newPool({ options: '-c role=pg_monitor' });
+  await expect(startApp(databaseIn(schemaOf(newProjectId()), pool))).rejects.toThrow(
+    'GRANT CREATE ON DATABASE',
   );
-  const { ptk, handled } = await startApp(
-    databaseIn(schema, newPool({ options: '-c role=pg_monitor' })),
-  );
-  await ptk.publish('orders', { key: 'a', json: 'a' });
-  await ptk.settled();
-  await ptk.close();
-  expect(handled).toEqual(['a']);
-  expect(warnings).toContainEqual(expect.stringContaining('GRANT CREATE ON DATABASE'));
 });
 
 test('closing a reopened connection keeps what the next test has written', async () => {

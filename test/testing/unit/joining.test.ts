@@ -26,11 +26,8 @@ test('a connection belongs to the suite that started last', async () => {
   expect(await findTestSuite(true)).toBe(inner);
 });
 
-test('after PUBSUB_EMULATOR_HOST has changed, a connection does not join', () => {
+test('after PUBSUB_EMULATOR_HOST has changed, a connection is refused', () => {
   const own = { env: { PUBSUB_EMULATOR_HOST: '127.0.0.1:1' } } as never;
   const changed = { PUBSUB_EMULATOR_HOST: '127.0.0.1:2' };
-  expect(decideJoining({}, own, changed)).toEqual({
-    joins: false,
-    warning: expect.stringContaining('has changed'),
-  });
+  expect(() => decideJoining({}, own, changed)).toThrow('has changed');
 });

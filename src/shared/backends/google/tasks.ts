@@ -2,7 +2,7 @@ import type * as grpc from '@grpc/grpc-js';
 import { exponentialBackOff } from '../../core/back-off.ts';
 import { ToolkitError, textOf } from '../../core/errors.ts';
 import { textWithGrant } from '../../core/grants.ts';
-import { warnOfIgnored } from '../../core/ignored-members.ts';
+import { refuseIgnored } from '../../core/ignored-members.ts';
 import type { QueueState, Scheduler, System, Task, TaskName } from '../../core/ports.ts';
 import { jittered, pause } from '../../core/time.ts';
 import type { ReleaseTarget } from '../../delay/tasks.ts';
@@ -71,7 +71,7 @@ const pubsubScope = 'https://www.googleapis.com/auth/pubsub';
  * client.
  */
 export function cloudTasksScheduler(parts: CloudTasksParts): Scheduler {
-  warnOfIgnored('cloudTasksScheduler', parts);
+  refuseIgnored('cloudTasksScheduler', parts);
   const { client, release, publishing, system } = parts;
   const json = { 'Content-Type': 'application/json' };
   const targetOf = ({ body, publishTo, callTo }: Task) => {

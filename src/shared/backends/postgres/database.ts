@@ -62,12 +62,12 @@ export function postgres(
   const settings = settingsOf(options);
   const isPool = 'totalCount' in given;
   const unused = serverOptions.filter((name) => (options?.[name] ?? undefined) !== undefined);
-  const openStore = (own: PostgresSettings, parts: DatabaseParts): OpenedStore<Queryable> => {
-    if (isPool) return postgresStore(poolDriver(given, own, parts), own, parts);
-    if (unused.length > 0)
-      parts.log.warn({ options: unused }, 'these options have no effect on PGlite; remove them');
-    return pgliteStore(given, own, parts);
-  };
+  if (!isPool && unused.length > 0)
+    throw invalid(`postgres: these options have no effect on PGlite; remove ${unused.join(', ')}`);
+  const openStore = (own: PostgresSettings, parts: DatabaseParts): OpenedStore<Queryable> =>
+    isPool
+      ? postgresStore(poolDriver(given, own, parts), own, parts)
+      : pgliteStore(given, own, parts);
   return {
     openStore: (parts) => openStore(settings, parts),
     temporary(testId = newVersion()) {
@@ -102,10 +102,9 @@ function selfMigrating({ migrate, ...store }: OpenedStore<Queryable>): OpenedSto
     async checkSchema() {
       await migrate?.().catch((error: unknown) => {
         rethrowUnless(error, 'INVALID_SETTINGS');
-        const denial = invalid(
+        throw invalid(
           `useEmulator and underFaults need a temporary schema for each test, so the database user needs GRANT CREATE ON DATABASE. The cause: ${textOf(error)}`,
         );
-        throw Object.assign(denial, { lacksTemporarySchema: true });
       });
       await store.checkSchema?.();
     },

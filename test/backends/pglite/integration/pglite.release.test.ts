@@ -217,14 +217,9 @@ test('the PGlite itself is refused as the transaction', async () => {
   await expect(publishing).rejects.toThrow('pass the tx of db.transaction');
 });
 
-test('options that need a server get a warning, and handlers have the type of its transaction', async () => {
-  const warn = vi.fn();
-  const database = postgres(db, { schema: 'warned', connections: 3 });
-  expectTypeOf(database).toEqualTypeOf<Database<Transaction>>();
-  await connected(database, { log: { ...silentLog, warn } });
-  expect(warn.mock.calls).toEqual([
-    [{ options: ['connections'] }, 'these options have no effect on PGlite; remove them'],
-  ]);
+test('options that need a server are refused, and handlers have the type of its transaction', () => {
+  expectTypeOf(postgres(db)).toEqualTypeOf<Database<Transaction>>();
+  expect(() => postgres(db, { connections: 3 })).toThrow('no effect on PGlite; remove connections');
 });
 
 const schemasOfTests = () => column("select nspname from pg_namespace where nspname like 'users%'");
