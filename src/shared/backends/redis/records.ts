@@ -27,16 +27,27 @@ const told = `${now} return v and now..' '..redis.call('PTTL',KEYS[1])..'\\n'..v
 
 const getScript = script(`${get}\n${told}`);
 
+/** Memorystore blocks `CONFIG`. Other hosts deny `INFO` or omit the policy, which is then empty. */
+const readPolicy = `local info=redis.pcall('INFO','memory')
+local policy=type(info)=='string' and string.match(info,'maxmemory_policy:([%w-]+)') or ''`;
+/** Ends a script with `evicts` and the policy, if that policy is known to delete keys early. */
+const unlessEvicting = `${readPolicy}
+if string.find(policy,'^volatile%-') or string.find(policy,'^allkeys%-') then return 'evicts '..policy end`;
+
+const policyScript = script(`${unlessEvicting}\nreturn ''`);
+
 /**
  * ARGV: the expected prefix of the stored value ('' for no value), the new value in two parts, its
- * TTL ('' for none), and a deadline if the client may queue commands. Without a TTL, the server's
- * time goes between the parts. Otherwise the first is the whole value, which saves a copy in Lua.
+ * TTL ('' for none), whether to check the eviction policy, and a deadline if the client may queue
+ * commands. Without a TTL, the server's time goes between the parts. Otherwise the first is the
+ * whole value, which saves a copy in Lua.
  *
  * This one script claims, renews, finishes and detects duplicates. `SET NX GET` would be cheaper,
  * but needs a second call to get the age of an existing claim. The first `SET` may fail, so that a
  * full or read-only server still reports duplicates.
  */
-const put = `if ARGV[5] then ${now} if now>tonumber(ARGV[5]) then return 'late '..now end end
+const putScript = script(`if ARGV[5]~='' then ${unlessEvicting} end
+if ARGV[6] then ${now} if now>tonumber(ARGV[6]) then return 'late '..now end end
 local e=ARGV[1]
 if e=='' and ARGV[4]~='' then
 local r=redis.pcall('SET',KEYS[1],ARGV[2],'PX',ARGV[4],'NX') if r and r.ok then return 'written' end
@@ -45,19 +56,7 @@ ${get}
 if v and (e=='' or string.sub(v,1,#e)~=e) or not v and e~='' then ${told} end
 if ARGV[4]~='' then redis.call('SET',KEYS[1],ARGV[2],'PX',ARGV[4])
 else ${now} redis.call('SET',KEYS[1],ARGV[2]..'@'..now..ARGV[3]) end
-return 'written'`;
-const putScript = script(put);
-
-/** Memorystore blocks `CONFIG`. Other hosts deny `INFO` or omit the policy, which is then empty. */
-const readPolicy = `local info=redis.pcall('INFO','memory')
-local policy=type(info)=='string' and string.match(info,'maxmemory_policy:([%w-]+)') or ''`;
-/** Ends a script with `evicts` and the policy, if that policy is known to delete keys early. */
-const unlessEvicting = `${readPolicy}
-if string.find(policy,'^volatile%-') or string.find(policy,'^allkeys%-') then return 'evicts '..policy end`;
-
-/** A store's writes check the policy until one has passed, which needs no further round trip. */
-const firstPutScript = script(`${unlessEvicting}\n${put}`);
-const policyScript = script(`${unlessEvicting}\nreturn ''`);
+return 'written'`);
 
 /**
  * ARGV: the revision, the value's parts before and after its timestamp, the TTL, and optionally the
@@ -89,7 +88,8 @@ export function redisRecordStore<R extends Revised>(
 ): RecordStore<R> {
   refuseIgnored('redisRecordStore', options);
   const scripts = scriptsOn(client, 'redisRecordStore', options);
-  let writing = firstPutScript;
+  // Writes check the policy until one has passed, which needs no further round trip.
+  let check = 'check';
   return {
     async get(key) {
       const name = nameIn(prefix, key);
@@ -101,10 +101,12 @@ export function redisRecordStore<R extends Revised>(
       const kept = keepMs === 'forever' ? '' : String(Math.ceil(keepMs));
       const [head, tail] = [`${version}\n`, `\n${jsonOf(record)}`];
       const start = expected === 'absent' ? '' : `${expected}\n`;
-      const args = kept ? [start, head + kept + tail, '', kept] : [start, head, tail, ''];
-      const reply = await scripts.write(writing, name, args);
+      const args = kept
+        ? [start, head + kept + tail, '', kept, check]
+        : [start, head, tail, '', check];
+      const reply = await scripts.write(putScript, name, args);
       refuseEviction(reply);
-      writing = putScript;
+      check = '';
       return reply === 'written' ? { version } : { conflict: answerOf<R>(name, reply).stored };
     },
   };

@@ -165,7 +165,7 @@ describe('Redis, out of memory', () => {
     expect(await client.exists('kept:k')).toBe(1);
     expect(await deliver('evicted')).toEqual(ack('processed'));
     expect(runs).toEqual(['evicted', 'evicted']);
-    await client.configSet('maxmemory', '0');
+    await client.configSet({ 'maxmemory-policy': 'noeviction', maxmemory: '0' });
   });
 
   test('conformance 96: noeviction nacks new messages, and duplicates are still detected', async () => {
