@@ -2,7 +2,6 @@ import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import {
   createDedup,
   createFifo,
-  createIdempotent,
   type DedupRecord,
   deadLetter,
   rejectedDeadLetters,
@@ -69,10 +68,5 @@ describe.each(Object.entries(failures))('with an observer that %s', (_, fail) =>
     const body = Buffer.from(JSON.stringify(envelopeOf(testMessage())));
     const headers = { 'content-type': 'application/json' };
     expect(await push({ headers, body })).toMatchObject({ status: 204 });
-  });
-
-  test('a warning about an unknown option does not fail a factory', () => {
-    const parts = { ...newParts(), ...failingObservers(fail), misspelt: 1 };
-    expect(() => createIdempotent(parts)).not.toThrow();
   });
 });

@@ -12,8 +12,8 @@ const hour = 60 * minute;
 function setUp() {
   const delaying = setUpDelay();
   const lateness = memoryLatenessStore();
-  const status = createDelayStatus({ ...delaying, lateness, queues });
-  const { delays } = delaying;
+  const { delays, ledger, scheduler, system } = delaying;
+  const status = createDelayStatus({ ledger, scheduler, system, lateness, queues });
   const schedule = (id: string, inMs: number) =>
     delays.schedule({ key: id, data: Buffer.from('x') }, { id, inMs });
   return { ...delaying, lateness, status, schedule };

@@ -73,7 +73,7 @@ describe('close', () => {
     const { fake, system, pull, hold, signals } = busyPull();
     fake.deliver('1');
     const closed = pull.close(within);
-    await system.time.advance(timeoutMs - 1);
+    if (timeoutMs > 0) await system.time.advance(timeoutMs - 1);
     expect(signals[0]?.aborted).toBe(false);
     await system.time.advance(1);
     expect(signals[0]?.reason).toMatchObject({
