@@ -9,7 +9,7 @@ import {
   type ToolkitError,
   textOf,
 } from '../shared/core/errors.ts';
-import { warnOfIgnored } from '../shared/core/ignored-members.ts';
+import { refuseIgnored } from '../shared/core/ignored-members.ts';
 import { isObject } from '../shared/core/json.ts';
 import { fittingKey } from '../shared/core/message.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
@@ -150,7 +150,7 @@ function unlessNotKept(error: unknown): undefined {
 export function idempotencyKey<R extends HttpRequest = HttpRequest>(
   parts: IdempotencyKeyParts<R>,
 ): Middleware<R> {
-  warnOfIgnored('idempotencyKey', parts);
+  refuseIgnored('idempotencyKey', parts);
   parts = withGuardedObservers(parts);
   const { idempotent, log, scopeOf } = parts;
   const { maxBodyBytes, methods } = checked(parts);

@@ -1,7 +1,7 @@
 import { droppedContentOf } from './dropped-content.ts';
 import { dueOf, dueTimestampOf, refuseTimeAsDelay } from './due.ts';
 import { errorCodeOf, malformed } from './errors.ts';
-import { warnOfIgnored } from './ignored-members.ts';
+import { refuseIgnored } from './ignored-members.ts';
 import { withBigints } from './json.ts';
 import { attribute, type OutgoingMessage } from './message.ts';
 import {
@@ -58,7 +58,7 @@ export const ownAttributes = 85;
  * await publisher.publish('orders', [message]);
  */
 export function stamped(draft: WithBody<Draft>, system: System): OutgoingMessage {
-  warnOfIgnored('a draft', draft);
+  refuseIgnored('a draft', draft);
   const nowMs = system.clock.nowMs();
   const message = drafted(draft, system, nowMs);
   const { [attribute.delayMs]: delay, [attribute.deliverAt]: deliverAt } = draft.attributes ?? {};

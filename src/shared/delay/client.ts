@@ -3,7 +3,7 @@ import { standardCron } from '../core/cron.ts';
 import { dueTimestampOf, type When } from '../core/due.ts';
 import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkedParts } from '../core/guards.ts';
-import { warnOfIgnored } from '../core/ignored-members.ts';
+import { refuseIgnored } from '../core/ignored-members.ts';
 import { attribute, fittingKey, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
 import type { Calendar, Recurrence, Stored, System } from '../core/ports.ts';
@@ -269,7 +269,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     rescheduleSeen: (id, at, { generation }) => reschedule(id, at, generation),
 
     async schedule(draft, schedule) {
-      warnOfIgnored('a schedule', schedule, log);
+      refuseIgnored('a schedule', schedule);
       checkSchedule(schedule);
       const id = schedule.id ?? system.randomId();
       const entryKey = ledgerKeyOf(id);

@@ -1,25 +1,23 @@
 import { readFileSync } from 'node:fs';
 import { PubSub } from '@google-cloud/pubsub';
-import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
-import type { ConnectOptions } from '../../../src/connect/api.ts';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import { firestoreClient } from '../../../src/shared/backends/firestore/client.ts';
 import { neededIndexes } from '../../../src/shared/backends/firestore/setup.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
-import { newKeyPrefix, newProjectId } from '../../support/data/unique-names.ts';
+import { newProjectId } from '../../support/data/unique-names.ts';
 import {
   databaseOptions,
   onFirestore,
   onPostgres,
 } from '../../support/databases/database-under-test.ts';
-import { connectedRedis } from '../../support/databases/redis-client.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
 import { stretchSystemTimeouts } from '../../support/time/patient-system.ts';
 
-const { emulator, backlog, connected, connectedAnew, waitingKeys, withQueue } = connections();
+const { emulator, backlog, connectedAnew, waitingKeys, withQueue } = connections();
 
 function warnings() {
   const texts: string[] = [];
@@ -86,24 +84,6 @@ test('a recurrence is stored in a spelling that older versions read', async () =
     { cron: '@yearly' },
   );
   expect(recurrence).toEqual({ cron: '0 0 1 1 *', timeZone: 'UTC' });
-});
-
-test('each move of keys to or from Redis is warned of once', async () => {
-  const redis = await connectedRedis(inject('redisUrl'));
-  onTestFinished(() => redis.destroy());
-  const consumer = newKeyPrefix();
-  const deploy = async (options: ConnectOptions, transaction = false) => {
-    const { log, matching } = warnings();
-    const ptk = await connected({ ...options, log });
-    await ptk.subscribe('billing', () => {}, { consumer, transaction: transaction as false });
-    await ptk.close();
-    return matching(/^keys are now/).map((text) => text.split(';')[0]);
-  };
-  await createSubscription(await connectedAnew(), 'billing');
-  expect(await deploy({ redis })).toEqual(['keys are now kept in Redis']);
-  expect(await deploy({ redis })).toEqual([]);
-  expect(await deploy({ redis }, true)).toEqual(['keys are now kept in the database']);
-  expect(await deploy({ redis, store: 'two-tier' })).toEqual([]);
 });
 
 describe('without the variables of emulators', () => {

@@ -30,7 +30,9 @@ const ways: Record<
   (draft: never, port: ReturnType<typeof watched>['port']) => Promise<unknown>
 > = {
   'a publisher': (draft, port) =>
-    createPublisher({ publisher: port('publisher'), topic: 't', system: manualSystem() })(draft),
+    createPublisher({ publisher: port('publisher'), topic: 't', system: manualSystem() })(
+      plain(draft),
+    ),
   'a sequencer': (draft, port) => sequencer(port).publish(draft),
   'a strict sequencer': (draft, port) => sequencer(port, { topicOrder: 'strict' }).publish(draft),
   'a compact sequencer': (draft, port) => sequencer(port, { mode: 'compact' }).publish(draft),
@@ -38,8 +40,9 @@ const ways: Record<
   'a sequencer with a list': (draft, port) => sequencer(port).publishWithin({}, [good, draft]),
   'an outbox': (draft, port) => outbox(port).add({}, draft),
   'an outbox with a list': (draft, port) => outbox(port).add({}, [good, draft]),
-  'a delay': (draft, port) => delays(port).schedule(draft, { id: 'd', inMs: 1_000 }),
+  'a delay': (draft, port) => delays(port).schedule(plain(draft), { id: 'd', inMs: 1_000 }),
 };
+const plain = (draft: object) => ({ ...draft, stream: undefined, topic: undefined }) as never;
 type Port = ReturnType<typeof watched>['port'];
 const sequencer = (port: Port, more: Partial<SequencerParts> = {}) =>
   createSequencer({
