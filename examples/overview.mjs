@@ -2,14 +2,14 @@ import pg from 'pg';
 import { connect } from 'pubsub-toolkit';
 import { postgres } from 'pubsub-toolkit/postgres';
 
-const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, query_timeout: 30_000 });
-pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL });
 const ptk = await connect({ database: postgres(pool) });
 
 // One invoice for each order, even if its message arrives twice or this process crashes.
 const bill = (message, { transaction }) =>
   transaction.query('INSERT INTO invoices (order_id) VALUES ($1)', [message.json().id]);
-await ptk.subscribe('billing', bill, { topic: 'orders', transaction: true, retry: {} });
+await ptk.subscribe('billing', bill, { topic: 'orders', transaction: true });
+await ptk.subscribe('reminders', (message) => console.log('remind', message.key));
 
 // The order, its event and tomorrow's reminder commit together, or not at all.
 await ptk.transaction(async (transaction) => {

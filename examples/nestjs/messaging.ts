@@ -19,9 +19,7 @@ export class Messaging implements OnApplicationShutdown {
 
   static async open() {
     const connectionString = process.env.DATABASE_URL;
-    const pool = new Pool({ connectionString, max: 5, query_timeout: 30_000 });
-    // Without a listener, a lost connection crashes the process.
-    pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
+    const pool = new Pool({ connectionString, max: 5 });
     return new Messaging(await connect({ database: postgres(pool) }), pool);
   }
 

@@ -4,9 +4,7 @@ import { postgres } from 'pubsub-toolkit/postgres';
 /** Opens at most `poolSize + 2` connections. terraform/README.md has the sum for the whole shop. */
 export function openDatabase({ poolSize }) {
   const { DATABASE_URL: connectionString, DATABASE_SCHEMA: schema } = process.env;
-  const pool = new pg.Pool({ connectionString, max: poolSize, query_timeout: 30_000 });
-  // Without a listener, a lost connection crashes the process.
-  pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
+  const pool = new pg.Pool({ connectionString, max: poolSize });
   // LISTEN would take another connection, so the toolkit polls instead.
   return { pool, database: postgres(pool, { schema, connections: 2, listen: false }) };
 }

@@ -19,6 +19,7 @@ import { publishingClient } from '../shared/backends/google/pubsub-internals.ts'
 import { invalid } from '../shared/core/errors.ts';
 import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
+import { system } from '../shared/core/time.ts';
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
 import { checkedConnect, checkStoreVariable } from './options.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
@@ -55,24 +56,32 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
   given: Environment = process.env,
   { replace, clients, topicSchedule, afterClose }: OpenParts = {},
 ): Promise<Toolkit<Transaction>> {
-  const options = checkedConnect(unchecked);
-  checkStoreVariable(options, given);
+  const checked = checkedConnect(unchecked);
+  checkStoreVariable(checked, given);
   const own =
-    options.emulator === true
+    checked.emulator === true
       ? await (await import('../console/emulator.ts')).startEmulator()
       : undefined;
+  // Streams in a lasting schema would wait for the messages that a private emulator takes with it.
+  const temporary = own && checked.database?.temporary?.();
+  const options = temporary ? { ...checked, database: temporary } : checked;
   const emulator = own ?? (typeof options.emulator === 'object' ? options.emulator : undefined);
   const environment = { ...given, ...emulator?.env };
   let close = own?.close;
   try {
     const projectId = options.projectId ?? (await findProject(environment, options.pubsub));
     const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: projectId };
-    await checkServices(options, configOfOptions(options, inProject));
+    const config = configOfOptions(options, inProject);
+    await checkServices(options, config);
+    // After a failure, the next start drops the schema.
+    const dropTemporary = async () =>
+      temporary?.drop({ system, log: options.log ?? ownLog(config) }).catch(() => {});
+    await dropTemporary();
     const connectNow = await loadConnect(replace, options.database === undefined);
     const { toolkit, started, checkStore } = connectNow(options, inProject, emulator, {
       clients,
       topicSchedule,
-      afterClose: () => Promise.all([own?.close(), afterClose?.()]),
+      afterClose: () => Promise.all([own?.close(), dropTemporary(), afterClose?.()]),
     });
     close = toolkit.close;
     await started;

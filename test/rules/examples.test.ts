@@ -82,12 +82,12 @@ function hasRetry(options: SyntaxNode | undefined, program: readonly SyntaxNode[
 /** The advice of the guides that a program does not follow. */
 function ignoredAdvice(code: string): readonly string[] {
   // A snippet without these words need not be a complete program.
-  if (!/\.(subscribe|receive)\b|Pool\(/.test(code)) return [];
+  if (!/\.(subscribe|receive)\b|pool\.connect\(/.test(code)) return [];
   const program = nodesOf(code);
   const hasListener = /\.on\('connect', \(client\) => client\.on\('error'/.test(code);
   return program.flatMap(({ type, callee, arguments: args }) => {
-    if (type === 'NewExpression' && /\bPool$/.test(nameOf(callee)))
-      return hasListener ? [] : ['a pool has no error listener'];
+    if (type === 'CallExpression' && /\bpool\.connect$/.test(nameOf(callee)))
+      return hasListener ? [] : ['a client of the pool has no error listener'];
     if (type === 'CallExpression' && /\.(subscribe|receive)$/.test(nameOf(callee)))
       return hasRetry((args as SyntaxNode[])[2], program) ? [] : ['a subscription has no retry'];
     return [];
@@ -96,8 +96,9 @@ function ignoredAdvice(code: string): readonly string[] {
 
 test('every example that a reader copies into a service sets retry and handles pool errors', () => {
   // Tests, and the scripts in `local/` that run an example, are not part of a service.
+  // The README's example is the shortest program, and shows the defaults.
   const copied = ourFiles('examples').filter(
-    (path) => /\.(ts|m?js)$/.test(path) && !/\.(test|spec)\.|\/local\//.test(path),
+    (path) => /\.(ts|m?js)$/.test(path) && !/\.(test|spec)\.|\/local\/|\/overview\./.test(path),
   );
   expect(
     nonEmpty(copied).flatMap((path) =>
@@ -126,7 +127,7 @@ test.each([
   "ptk.subscribe('a', handle)",
   "ptk.receive('a', () => retry({ delayMs: 1 }), { topic: 'b' })",
   "const options = { topic: 'b' }; topicOf(ptk).subscribe('a', handle, { ...options })",
-  "new pg.Pool().on('error', log)",
+  "pool.on('error', log); await pool.connect()",
 ])('the rule for advice flags %s', (code) => {
   expect(ignoredAdvice(code)).toHaveLength(1);
 });

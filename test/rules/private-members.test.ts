@@ -26,6 +26,7 @@ const owners = {
     'getClientAsync_',
     'modAckWithResponse',
   ],
+  'src/shared/backends/postgres/connection/dead-connections.ts': ['_activeQuery'],
   'src/shared/backends/postgres/orms/prisma.ts': [
     '_appliedParent',
     '_clientVersion',

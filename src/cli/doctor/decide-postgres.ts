@@ -58,7 +58,7 @@ export function decidePostgres(
     schemaOf(health, place, hint),
     ...ofTables,
     oldestTransactionOf(health),
-    durabilityOf(health, place, isLocal),
+    durabilityOf(health, isLocal),
   ]);
 }
 
@@ -213,29 +213,14 @@ function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Che
   return { findings: [{ level: 'warning', what, why, command }] };
 }
 
-function durabilityOf(
-  { hasFsync, hasSynchronousCommit }: DatabaseHealth,
-  { target }: PostgresLocation,
-  isLocal: boolean,
-): CheckResult {
-  if (hasFsync && hasSynchronousCommit)
-    return { checked: [{ what: 'durability', found: 'fsync and synchronous_commit are on' }] };
+function durabilityOf({ hasFsync }: DatabaseHealth, isLocal: boolean): CheckResult {
+  if (hasFsync) return { checked: [{ what: 'durability', found: 'fsync is on' }] };
   const fsync: Finding = {
     level: 'warning',
     what: 'fsync',
     why: 'it is off, so a power failure can corrupt the database and lose messages',
     command: `psql URL-AS-A-SUPERUSER -c 'ALTER SYSTEM SET fsync = on' -c 'SELECT pg_reload_conf()'`,
   };
-  const commits: Finding = {
-    level: 'warning',
-    what: 'synchronous_commit',
-    why: 'it is off, so a crash of Postgres can lose commits whose messages are already acked. The fix applies to new connections, unless their options override it',
-    command: `psql ${target} -c 'ALTER ROLE CURRENT_USER SET synchronous_commit = on'`,
-  };
-  const unsynced = hasFsync ? [] : [fsync];
   // Locally, disabled fsync is only a note, because test servers usually run without fsync.
-  return {
-    findings: [...(isLocal ? [] : unsynced), ...(hasSynchronousCommit ? [] : [commits])],
-    notes: isLocal ? unsynced : [],
-  };
+  return isLocal ? { notes: [fsync] } : { findings: [fsync] };
 }

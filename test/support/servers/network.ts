@@ -13,6 +13,8 @@ export type Network = {
    * work.
    */
   silence(): void;
+  /** Like `silence`, and new connections get no response until the returned function is called. */
+  silenceAll(): () => void;
   /** Buffers traffic in both directions until the returned function is called. */
   hold(): () => void;
   close(): Promise<void>;
@@ -21,6 +23,7 @@ export type Network = {
 /** Starts a TCP proxy to a local server. The proxy can simulate network failures. */
 export async function openNetwork(): Promise<Network> {
   let target = 0;
+  let isSilent = false;
   const pairs = new Set<readonly [Socket, Socket]>();
   const carry = ([client, server]: readonly [Socket, Socket]) => {
     client.pipe(server);
@@ -29,6 +32,11 @@ export async function openNetwork(): Promise<Network> {
   const stop = ([client, server]: readonly [Socket, Socket]) => {
     client.unpipe(server);
     server.unpipe(client);
+  };
+  const drop = (pair: readonly [Socket, Socket]) => {
+    stop(pair);
+    // Keep reading and discard the data, so that the sender's writes still succeed.
+    for (const socket of pair) socket.resume();
   };
   const take = (client: Socket) => {
     const pair = [client, openSocket(target, '127.0.0.1')] as const;
@@ -40,7 +48,8 @@ export async function openNetwork(): Promise<Network> {
         other.destroy();
       });
     }
-    carry(pair);
+    if (isSilent) drop(pair);
+    else carry(pair);
   };
   const listen = (port: number) =>
     new Promise<Server>((resolve) => {
@@ -65,11 +74,14 @@ export async function openNetwork(): Promise<Network> {
       front = await listen(port);
     },
     silence() {
-      for (const pair of pairs) {
-        stop(pair);
-        // Keep reading and discard the data, so that the sender's writes still succeed.
-        for (const socket of pair) socket.resume();
-      }
+      for (const pair of pairs) drop(pair);
+    },
+    silenceAll() {
+      isSilent = true;
+      for (const pair of pairs) drop(pair);
+      return () => {
+        isSilent = false;
+      };
     },
     hold() {
       const held = [...pairs];

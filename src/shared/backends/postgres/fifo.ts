@@ -10,6 +10,7 @@ import {
   parkedIdsFrom,
   type StreamPosition,
 } from '../../fifo/store.ts';
+import { durably } from './connection/durability.ts';
 import { sqlState, sqlStateOf, storedName } from './decide.ts';
 import { watchingParked } from './due.ts';
 import { extendedRecordStore, recordStoreOver, sharePuts } from './records.ts';
@@ -169,7 +170,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         // This duplicate also needs the row, so change its version: another worker may be about to
         // delete the old version.
         const [row] = await run(sql`UPDATE ${parked.name} t SET version = ${newVersion()}::uuid
-          WHERE ${hasId([write.id])} AND ${defaultLockTimeout} RETURNING ${parked.fields()}`);
+          WHERE ${hasId([write.id])} AND ${defaultLockTimeout} AND ${durably} RETURNING ${parked.fields()}`);
         const there = parked.found(row);
         if (there) return messageOf(there.record);
       }
@@ -215,7 +216,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
 
     async postpone(place, dueAtMs) {
       await run(sql`UPDATE ${parked.name} t SET due_at = ${instant(dueAtMs)}, version = ${newVersion()}::uuid
-        WHERE ${hasId([parkedId(place)])} AND ${defaultLockTimeout}`);
+        WHERE ${hasId([parkedId(place)])} AND ${defaultLockTimeout} AND ${durably}`);
     },
 
     waiting: (consumer, stream) => parked.count(inStream(consumer, stream)),

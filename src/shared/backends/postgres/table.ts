@@ -5,6 +5,7 @@ import { asBuffer } from '../../core/message.ts';
 import type { Stored, Version } from '../../core/ports.ts';
 import type { Written } from '../store/inspection.ts';
 import type { Row } from './connection/driver.ts';
+import { durably } from './connection/durability.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Server } from './server.ts';
 import {
@@ -149,7 +150,7 @@ export function createTable<R>(
     condition: Sql,
     order = '',
   ): Sql => sql`INSERT INTO ${name} AS t (id, created_at, ${writtenNames})
-        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} ${raw(order)}
+        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} AND ${durably} ${raw(order)}
         ${raw(conflictClauses[onConflict])} RETURNING t.id`;
 
   /** `RowLocks`: a locked record counts as just written. Reading `pg_locks` is costly, so it comes last. */
@@ -246,12 +247,12 @@ export function createTable<R>(
     update(writes: readonly Write<R>[], version: Version, condition: Sql): Sql {
       const { from, values } = given(rowsOf(writes), version);
       return sql`UPDATE ${name} t SET (${writtenNames}) = ROW(${joined(values)}) FROM ${from}
-        WHERE ${hasId(writes.map(({ id }) => id))} AND t.id = r.id AND t.version::text = r.expected AND ${condition} RETURNING t.id`;
+        WHERE ${hasId(writes.map(({ id }) => id))} AND t.id = r.id AND t.version::text = r.expected AND ${condition} AND ${durably} RETURNING t.id`;
     },
 
     remove(ids: readonly string[], condition: Sql): Sql {
       server.changes.countWrite();
-      return sql`DELETE FROM ${name} t WHERE ${hasId(ids)} AND ${condition} RETURNING t.id`;
+      return sql`DELETE FROM ${name} t WHERE ${hasId(ids)} AND ${condition} AND ${durably} RETURNING t.id`;
     },
 
     /**

@@ -28,8 +28,9 @@ export type Database<Transaction> = {
   /** Opens the store without sending a request. */
   openStore(parts: DatabaseParts): OpenedStore<Transaction>;
   /**
-   * Returns a separate, empty database for one test, without sending a request. Databases that
-   * share their data also share it under the same `testId`.
+   * Returns a separate, empty database for one test or private emulator, without sending a request.
+   * Databases that share their data also share it under the same `testId`. `drop` also removes what
+   * killed processes have left.
    */
   temporary?(
     testId?: string,

@@ -45,9 +45,7 @@ export type DatabaseHealth = {
   readonly role: string;
   readonly isReadOnly: boolean;
   readonly hasAutovacuum: boolean;
-  /** Whether these settings are other than `off`, for this role. */
   readonly hasFsync: boolean;
-  readonly hasSynchronousCommit: boolean;
   /** What has kept vacuum from removing rows for the longest time, as far as this role can see. */
   readonly oldestTransaction: OpenTransaction | undefined;
   /** 0 without the schema; `undefined` if this role may not read it. */

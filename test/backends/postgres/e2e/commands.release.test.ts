@@ -498,28 +498,6 @@ describe('doctor', () => {
     ]);
   });
 
-  test('warns of commits that are not durable, and its statement turns synchronous_commit on', async () => {
-    const { doctor, schema, env } = await migrated();
-    const role = `${schema}_role`;
-    await query(
-      `create role ${role} login superuser password 'test'; alter role ${role} set synchronous_commit = off`,
-    );
-    onTestFinished(async () => void (await query(`drop role ${role}`)));
-    const asRole = {
-      ...env,
-      DATABASE_URL: Object.assign(new URL(url), { username: role, password: 'test' }).href,
-    };
-    const { code, findings, notes } = await doctor([], asRole);
-    // The Postgres server of the tests runs without fsync, so `doctor` adds a note about that.
-    expect([code, findings, notes]).toMatchObject([
-      1,
-      [{ level: 'warning', what: 'synchronous_commit' }],
-      [{ what: 'fsync' }],
-    ]);
-    await query(`set local role ${role}; ${/-c '(.*)'$/.exec(findings[0]?.command ?? '')?.[1]}`);
-    expect(await doctor([], asRole)).toMatchObject({ code: 0, findings: [] });
-  });
-
   test('finds missing privileges, and its statements grant them', async () => {
     const { doctor, schema, env } = await migrated();
     const role = `${schema}_role`;

@@ -15,10 +15,12 @@ import {
 } from '../decide.ts';
 import type { PostgresSettings } from '../options.ts';
 import { commitStatusOf, identifyTransaction } from '../transactions/commit-status.ts';
-import { createCanceller, identifyBackend } from './cancel.ts';
+import { type Backend, createCanceller, identifyBackend } from './cancel.ts';
 import { createConnectionQueue } from './connection-limit.ts';
+import { createDeadConnectionWatch } from './dead-connections.ts';
 import type { Beginning, Command, Driver, Owner, Row, Session } from './driver.ts';
 import { handlerSlotsOf } from './driver.ts';
+import { commitDurably } from './durability.ts';
 import { createHandover, type Successor } from './handover.ts';
 import { startListener } from './listener.ts';
 import { createPreparedStatements } from './prepared.ts';
@@ -65,6 +67,15 @@ const limitsOf = memoized((owner: Owner, idleMs: number, checkMs: number) => {
   };
 });
 
+/** The commands around BEGIN that identify a transaction's session, and the index of that result. */
+function identifyingOf(owner: Owner, known: Backend | undefined) {
+  if (known || owner === 'toolkit') return { before: [], after: [] };
+  if (owner === 'handler') return { before: [], after: [identifyBackend], index: -1 };
+  // The user's first statement takes the snapshot, so the query gets a transaction of its own.
+  // Transactions of one round trip have the same session and start time.
+  return { before: ['BEGIN', identifyBackend, 'END'], after: [], index: 1 };
+}
+
 type TransactionPhase = 'begin' | 'work' | 'commit';
 
 /** The error of a transaction that failed with `error`, and whose connection was lost with `loss`. */
@@ -97,8 +108,8 @@ export function poolDriver(
     const { stream } = Object(client).connection ?? {};
     if (stream) sockets.add(stream.once('close', () => sockets.delete(stream)));
   };
-  const ownPool = (max: number) =>
-    poolLike(pool, max).on('error', onIdleError).on('connect', keepSocket);
+  const ownPool = (max: number, options?: PoolConfig) =>
+    poolLike(pool, max, options).on('error', onIdleError).on('connect', keepSocket);
   const own = ownPool(connections);
   pool
     .setMaxListeners(pool.getMaxListeners() && pool.getMaxListeners() + 1)
@@ -113,6 +124,7 @@ export function poolDriver(
     settings.prepare,
   );
   const canceller = createCanceller(own, clock, log);
+  const watchConnection = createDeadConnectionWatch(own, (options) => ownPool(1, options), clock);
   const endOfTurn = createTurnBarrier(clock);
   /** Behind a pooler a session has no timeout, so a comment identifies a connection's statements. */
   const comments = new WeakMap<PoolClient, string>();
@@ -224,6 +236,9 @@ export function poolDriver(
         ? await handover.accept({ beginning: await beginning(), onError })
         : undefined;
     const client = begun?.client ?? (await acquire(owner === 'toolkit' ? own : pool, onError));
+    let backend = canceller.directBackendOf(client);
+    // The toolkit's own connections have a timeout.
+    const stopWatching = owner === 'toolkit' ? undefined : watchConnection(client, () => backend);
     release = () => {
       release = () => {};
       // A lost connection may report a second error, so it keeps the listener.
@@ -246,8 +261,8 @@ export function poolDriver(
 
     const commit = (closing: readonly Command[]) => {
       const count = (begun?.count ?? 0) + 1;
-      // COMMIT alone would roll an aborted transaction back, and report no error.
-      const ending = [...(closing.length > 0 ? closing : ['SELECT 1']), 'COMMIT'];
+      // The query also fails in an aborted transaction, which COMMIT would roll back without an error.
+      const ending = [...closing, commitDurably, 'COMMIT'];
       const end = async (successor?: Successor) => {
         const rows = await sendAll([...ending, ...(successor?.beginning ?? [])]);
         if (!successor || loss) return;
@@ -272,25 +287,22 @@ export function poolDriver(
     };
 
     let phase: TransactionPhase = 'begin';
-    let backend = isHandler ? canceller.directBackendOf(client) : undefined;
     try {
-      const identifies = isHandler && !backend;
-      const rows =
-        begun?.rows ??
-        (await sendAll([...(await beginning()), ...(identifies ? [identifyBackend] : [])]));
+      const { before, after, index } = identifyingOf(owner, backend);
+      const rows = begun?.rows ?? (await sendAll([...before, ...(await beginning()), ...after]));
       // The connection may have been lost before the end of the turn.
       if (loss) throw loss;
-      if (identifies) backend = canceller.identified(client, rows.at(-1)?.[0]);
+      if (index !== undefined) backend = canceller.identified(client, rows.at(index)?.[0]);
       phase = 'work';
       const session: Session<PoolClient> = {
         client,
         script: async (text) => void (await send(() => client.query(text))),
         query: (statement) => send(() => execute(client, statement, checkOpen)),
-        opened: rows.slice(1),
+        opened: rows.slice(before.length + 1),
         closing: [],
         undoing,
       };
-      const known = backend;
+      const known = isHandler && backend;
       const isOpen = known && idleMs > 0 && (() => canceller.isAlive(known));
       const unwatch = isOpen && watchSilence(client, idleMs, isOpen, () => onError(silenceError()));
       const result = await new Promise<T>((resolve, reject) => {
@@ -305,7 +317,7 @@ export function poolDriver(
       return result;
     } catch (error) {
       const rollback = send<unknown>(undo, rollbackTimeoutMs).catch(onError);
-      if (backend) isReusable = await canceller.cancelIfSlow(backend, rollback);
+      if (isHandler && backend) isReusable = await canceller.cancelIfSlow(backend, rollback);
       await rollback;
       if (loss) throw errorAfterLoss(loss, phase, error);
       // After a failover this connection may lead to a read-only server for as long as it is in
@@ -314,6 +326,7 @@ export function poolDriver(
       // `onError` has set `loss` if the error was an outage.
       throw phase === 'begin' || (phase === 'commit' && loss) ? postgresStoreError(error) : error;
     } finally {
+      stopWatching?.();
       release();
     }
   }
@@ -358,7 +371,7 @@ export function poolDriver(
       if (owner === 'toolkit') return limited(() => transact(owner, beginning, work));
       return owner === 'user' ? transactForUser(beginning, work) : transact(owner, beginning, work);
     },
-    untimed: (work) => onUntimedConnection(ownPool(1), work),
+    untimed: (work) => onUntimedConnection(ownPool(1), watchConnection, work),
     handlerSlots,
     hasConcurrentTransactions: true,
     listen(channel, onPayload) {
@@ -400,7 +413,7 @@ const silenceError = (): Error =>
   });
 
 /** A new pool that connects as `pool` does, with its `connect` listeners. */
-function poolLike(pool: Pool, max: number): Pool {
+function poolLike(pool: Pool, max: number, options?: PoolConfig): Pool {
   // The password is not enumerable.
   const { password, application_name: name } = pool.options;
   const limits = {
@@ -414,6 +427,7 @@ function poolLike(pool: Pool, max: number): Pool {
     ...pool.options,
     ...(password && { password }),
     ...limits,
+    ...options,
     application_name: name ?? 'pubsub-toolkit',
   };
   const copy = new (pool.constructor as new (config: PoolConfig) => Pool)(config);

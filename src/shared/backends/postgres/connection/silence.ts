@@ -21,7 +21,7 @@ export function watchSilence(
   const before = socket.timeout ?? 0;
   let isWatching = true;
   const onSilence = async () => {
-    // A running statement is not idle, and the pool's `query_timeout` limits the wait for it.
+    // A running statement is not idle, and `dead-connections.ts` watches it.
     if (Object(client).readyForQuery !== true) return;
     const { bytesRead } = socket;
     const isConfirmed = await isOpen();

@@ -1,4 +1,6 @@
 import type { Pool } from 'pg';
+import type { Backend } from './cancel.ts';
+import type { WatchConnection } from './dead-connections.ts';
 import type { RunScript } from './driver.ts';
 import { queryRows } from './rows.ts';
 
@@ -22,14 +24,18 @@ const timeouts = [
 /** Runs `work` on a connection without timeouts, and then ends `pool`. */
 export async function onUntimedConnection<T>(
   pool: Pool,
+  watch: WatchConnection,
   work: (run: RunScript) => Promise<T>,
 ): Promise<T> {
   try {
     const client = await pool.connect();
+    let backend: Backend | undefined;
+    const stopWatching = watch(client, () => backend);
     try {
       const set = (names: readonly string[], value: string) =>
         client.query(setting, [names, value, Object(client).processID]);
-      await set(timeouts, '0');
+      const { rowCount: isDirect } = await set(timeouts, '0');
+      if (isDirect) backend = { pid: String(Object(client).processID) };
       // The server then ends a statement whose client has gone. Some platforms reject this setting.
       await set(['client_connection_check_interval'], '1000').catch(() => {});
       return await work(async (text) => {
@@ -37,6 +43,7 @@ export async function onUntimedConnection<T>(
         return (await queryRows(client, query)).at(-1) ?? [];
       });
     } finally {
+      stopWatching();
       client.release(true);
     }
   } finally {

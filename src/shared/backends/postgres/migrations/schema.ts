@@ -1,5 +1,6 @@
 import { invalid } from '../../../core/errors.ts';
 import type { DatabaseParts } from '../../store/database.ts';
+import { durably } from '../connection/durability.ts';
 import { type SchemaState, schemaFault } from '../decide.ts';
 import type { Server } from '../server.ts';
 import { millis, sql } from '../sql.ts';
@@ -55,7 +56,9 @@ export async function checkBroker(
 ): Promise<void> {
   const projects = name('cloud_projects');
   if (typeof broker === 'object')
-    await run(sql`INSERT INTO ${projects} VALUES (${broker.cloudProject}) ON CONFLICT DO NOTHING`);
+    await run(
+      sql`INSERT INTO ${projects} SELECT ${broker.cloudProject} WHERE ${durably} ON CONFLICT DO NOTHING`,
+    );
   const [used] = broker === 'emulator' ? await run(sql`SELECT id FROM ${projects} LIMIT 1`) : [];
   if (used)
     throw invalid(
