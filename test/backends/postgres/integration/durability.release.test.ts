@@ -6,6 +6,7 @@ import { begun, postgresConnections } from '../../../support/databases/postgres-
 import { testPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema } from '../../../support/databases/postgres-stores.ts';
 import { startPgBouncer } from '../../../support/servers/pgbouncer.ts';
+import { stopRenewals } from '../support/busy-worker.ts';
 
 const { begin } = postgresConnections();
 
@@ -26,6 +27,7 @@ test.each([
   ['off', 'on', 'behind PgBouncer'],
   ['remote_apply', 'remote_apply', 'directly'],
 ])('with synchronous_commit = %s, commits use %s, connected %s', async (given, used, how) => {
+  stopRenewals();
   const role = newSchema();
   await testPool().query(
     `create role ${role} login superuser password 'test'; alter role ${role} set synchronous_commit = ${given}`,
@@ -51,7 +53,8 @@ test.each([
   });
   await testPool().query(auditing(schema));
   const add = async (client: pg.PoolClient, id: unknown) => {
-    await client.query(`set local synchronous_commit = ${given}`);
+    if (String(id).startsWith('lowering'))
+      await client.query(`set local synchronous_commit = ${given}`);
     await client.query(`insert into ${effects} values ($1)`, [id]);
   };
   await ptk.subscribe('orders', ({ key }, { transaction }) => add(transaction, key), {
@@ -75,6 +78,17 @@ test.each([
       ptk.publish('orders', { key: 'orm', text: '' }, { transaction: fromKysely(trx) }),
     );
   await expect.poll(() => rows(`select from ${effects}`)).toHaveLength(10);
+  // A busy worker writes a key at the start of its transaction, and nothing at the end.
+  for (const name of ['busy', 'lowering']) {
+    const keys = Array.from({ length: 40 }, (_, index) => `${name} ${index}`);
+    await ptk.publish(
+      'orders',
+      keys.map((key) => ({ key, text: '' })),
+    );
+    await expect
+      .poll(() => rows(`select from ${effects} where id like '${name}%'`))
+      .toHaveLength(40);
+  }
   await ptk.settled();
 
   expect(await rows(`select distinct * from ${schema}.audit where setting <> '${used}'`)).toEqual(

@@ -22,8 +22,8 @@ export type Command = string | Statement;
 export type Beginning = TransactionSettings & {
   /**
    * Called once there is a connection. Its commands run first, if possible with BEGIN.
-   * @param limits an expression that sets the transaction's timeouts. The first command must select
-   * it, which saves a statement
+   * @param limits an expression that sets the transaction's timeouts and durability. The first
+   * command must select it, which saves a statement
    */
   readonly opening?: (limits: string) => readonly Command[] | Promise<readonly Command[]>;
 };

@@ -20,7 +20,7 @@ import { createConnectionQueue } from './connection-limit.ts';
 import { createDeadConnectionWatch } from './dead-connections.ts';
 import type { Beginning, Command, Driver, Owner, Row, Session } from './driver.ts';
 import { handlerSlotsOf } from './driver.ts';
-import { commitDurably } from './durability.ts';
+import { commitDurably, raiseDurability } from './durability.ts';
 import { createHandover, type Successor } from './handover.ts';
 import { startListener } from './listener.ts';
 import { createPreparedStatements } from './prepared.ts';
@@ -53,7 +53,10 @@ const closeTimeoutMs = 2_000;
 const tuning = `SELECT set_config('enable_seqscan', 'off', false), set_config('enable_bitmapscan', 'off', false), set_config('jit', 'off', false),
   set_config('default_transaction_isolation', 'read committed', false), ${limitStatements(false)} WHERE pg_backend_pid() = $1`;
 
-/** The time limits of a transaction, as commands and as one expression. 0 sets no limit. */
+/**
+ * The time limits of a transaction, as commands and as one expression, which also makes its commit
+ * durable. 0 sets no limit.
+ */
 const limitsOf = memoized((owner: Owner, idleMs: number, checkMs: number) => {
   const timeouts = Object.entries({
     idle_in_transaction_session_timeout: idleMs,
@@ -63,7 +66,7 @@ const limitsOf = memoized((owner: Owner, idleMs: number, checkMs: number) => {
   if (owner === 'toolkit') calls.push(limitStatements(true));
   return {
     commands: timeouts.map(([name, ms]) => `SET LOCAL ${name} = ${ms}`),
-    calls: calls.join(' || ') || 'NULL',
+    calls: [...calls, raiseDurability].join(' || '),
   };
 });
 
@@ -261,8 +264,8 @@ export function poolDriver(
 
     const commit = (closing: readonly Command[]) => {
       const count = (begun?.count ?? 0) + 1;
-      // The query also fails in an aborted transaction, which COMMIT would roll back without an error.
-      const ending = [...closing, commitDurably, 'COMMIT'];
+      // COMMIT alone would roll an aborted transaction back, and report no error.
+      const ending = [...(closing.length > 0 ? closing : [commitDurably]), 'COMMIT'];
       const end = async (successor?: Successor) => {
         const rows = await sendAll([...ending, ...(successor?.beginning ?? [])]);
         if (!successor || loss) return;

@@ -1,6 +1,7 @@
 import { errorCodeOf, textOf } from '../../../core/errors.ts';
 import { waitAtMost } from '../../../core/time.ts';
 import type { Beginning, Owner, Queryable, Session } from '../connection/driver.ts';
+import { commitDurably, mayLowerDurability } from '../connection/durability.ts';
 import {
   isContention,
   isOutageInTransaction,
@@ -150,7 +151,8 @@ export async function attempt<Client extends Queryable, T>(
         // The user's code has rolled back to a savepoint, and the server works.
         if (isOutageInTransaction(sqlStateOf(failure))) failure = undefined;
       };
-      const onStatement = () => {
+      const onStatement = (text: unknown) => {
+        if (mayLowerDurability(text)) session.closing.push(commitDurably);
         unconfirmed += 1;
         return onEnd;
       };

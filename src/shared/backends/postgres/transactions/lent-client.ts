@@ -11,7 +11,7 @@ type Loan = {
   readonly hooks: LentHooks;
   isEnded(): boolean;
   /** Called when a statement is sent. @returns a function for its error, or `undefined` on success */
-  onStatement(): (error: unknown) => void;
+  onStatement(text: unknown): (error: unknown) => void;
 };
 
 export const endedError = () =>
@@ -101,7 +101,7 @@ export function lendClient<Client extends Queryable>(client: Client, loan: Loan)
       if (typeof args.at(-1) === 'function') throw text;
       return Promise.reject(text);
     }
-    const onEnd = loan.onStatement();
+    const onEnd = loan.onStatement(textIn(query));
     const sent =
       text === undefined
         ? args
