@@ -72,6 +72,8 @@ describe('time, randomness and environment', () => {
         'src/shared/backends/postgres/table.ts',
         // The id of this copy of the package, in an SQL comment. The simulator never runs Postgres.
         'src/shared/backends/postgres/transactions/lender-lookup.ts',
+        // A temporary schema is named after its machine and process.
+        'src/shared/backends/postgres/temporary.ts',
       ]),
     ).toEqual([]);
   });

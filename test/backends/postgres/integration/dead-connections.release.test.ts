@@ -7,13 +7,16 @@ import { poolDriver } from '../../../../src/shared/backends/postgres/connection/
 import { settingsOf } from '../../../../src/shared/backends/postgres/options.ts';
 import { lazy } from '../../../../src/shared/core/lazy.ts';
 import type { Clock } from '../../../../src/shared/core/ports.ts';
-import { system } from '../../../../src/shared/core/time.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { begun } from '../../../support/databases/postgres-connections.ts';
 import { testPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema } from '../../../support/databases/postgres-stores.ts';
 import { openNetwork } from '../../../support/servers/network.ts';
 import { startPgBouncer } from '../../../support/servers/pgbouncer.ts';
+import { patient, patientSystem } from '../../../support/time/patient-system.ts';
+
+/** The timeouts of a check expire in real time. */
+const timely = patient(patientSystem, checkEveryMs);
 
 const dead = {
   code: 'STORE_UNAVAILABLE',
@@ -42,10 +45,10 @@ async function behindProxy({ serverConnections = 0, role = '' } = {}) {
   const after: Clock['after'] = (delayMs, run, options) => {
     const isCheck = delayMs === checkEveryMs && options?.ref === false;
     if (isCheck) checks += 1;
-    return system.clock.after(isCheck ? 20 : delayMs, run, options);
+    return timely.clock.after(isCheck ? 20 : delayMs, run, options);
   };
   const driver = poolDriver(pool, settingsOf({}), {
-    system: { ...system, clock: { ...system.clock, after } },
+    system: { ...timely, clock: { ...timely.clock, after } },
     log: silentLog,
   });
   onTestFinished(async () => {
