@@ -1,4 +1,3 @@
-import { createHash } from 'node:crypto';
 import type { Pool, PoolClient } from 'pg';
 import { invalid, rethrowUnless, textOf } from '../../core/errors.ts';
 import { checkValue, is } from '../../core/option-checks.ts';
@@ -14,6 +13,7 @@ import {
 } from './pglite/pglite.ts';
 import { postgresStore } from './store.ts';
 import { newVersion } from './table.ts';
+import { dropTemporarySchemas, temporarySchemaOf } from './temporary.ts';
 
 const poolRule = is.having(
   'a Pool from the pg package, such as new pg.Pool({ connectionString })',
@@ -49,7 +49,6 @@ export function postgres<Transaction extends PGliteTransaction>(
  * @throws INVALID_SETTINGS
  * @example
  * const pool = new pg.Pool({ connectionString });
- * pool.on('connect', (client) => client.on('error', (error) => console.error(error.message)));
  * const ptk = await connect({ database: postgres(pool) });
  * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true, retry: {} });
  */
@@ -71,11 +70,7 @@ export function postgres(
   return {
     openStore: (parts) => openStore(settings, parts),
     temporary(testId = newVersion()) {
-      const hash = createHash('sha256').update(`${settings.schema} ${testId}`).digest('hex');
-      const own = {
-        ...settings,
-        schema: `${settings.schema.slice(0, 40)}_test_${hash.slice(0, 12)}`,
-      };
+      const own = { ...settings, schema: temporarySchemaOf(settings.schema, testId) };
       return {
         openStore: (parts) => selfMigrating(openStore(own, parts)),
         async drop(parts) {
@@ -83,9 +78,8 @@ export function postgres(
           const driver: Driver = isPool
             ? poolDriver(given, own, parts)
             : pgliteDriver(given, own, parts);
-          const drop = `DROP SCHEMA IF EXISTS "${own.schema}" CASCADE`;
           try {
-            await driver.transaction('toolkit', ({ script }) => script(drop));
+            await dropTemporarySchemas(driver, own.schema);
           } finally {
             await driver.close();
           }
@@ -103,7 +97,7 @@ function selfMigrating({ migrate, ...store }: OpenedStore<Queryable>): OpenedSto
       await migrate?.().catch((error: unknown) => {
         rethrowUnless(error, 'INVALID_SETTINGS');
         throw invalid(
-          `useEmulator and underFaults need a temporary schema for each test, so the database user needs GRANT CREATE ON DATABASE. The cause: ${textOf(error)}`,
+          `emulator: true, useEmulator and underFaults need a temporary schema, so the database user needs GRANT CREATE ON DATABASE. The cause: ${textOf(error)}`,
         );
       });
       await store.checkSchema?.();
