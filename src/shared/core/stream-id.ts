@@ -1,5 +1,5 @@
 import { malformed } from './errors.ts';
-import { attribute, decodeName, documentIdBytes, encodeName } from './message.ts';
+import { decodeName, documentIdBytes, encodeName } from './message.ts';
 
 /** So many code points of a long name are encoded as usual, which keeps its place in lists. */
 const head = /^.{0,16}/su;
@@ -10,7 +10,7 @@ const shiftMark = /%7f([\da-f]{2})/;
 const shifted = (text: string, by: number): string =>
   text.replace(/\p{ASCII}/gu, (char) => String.fromCharCode((char.charCodeAt(0) + by) % 128));
 
-const escaped = (char: string): string => encodeName(char, attribute.stream);
+const escaped = (char: string): string => encodeName(char, 'stream');
 
 /**
  * A stream's name as the last part of a document id (**wire**): `encodeName`, if that fits. A longer
@@ -20,7 +20,7 @@ const escaped = (char: string): string => encodeName(char, attribute.stream);
  * @throws MALFORMED_MESSAGE for an empty name, a lone surrogate, or a name that no attribute can hold
  */
 export function streamIdOf(stream: string, scope = ''): string {
-  const usual = scope + encodeName(stream, attribute.stream);
+  const usual = scope + encodeName(stream, 'stream');
   if (usual.length <= documentIdBytes) return usual;
   const [start = ''] = head.exec(stream) ?? [];
   const [prefix, rest] = [scope + escaped(start), stream.slice(start.length)];

@@ -124,7 +124,7 @@ describe.concurrent('publishWithin', () => {
     [
       'with a stream of 2,000 characters',
       draft('k', { stream: 'x'.repeat(2_000) }),
-      'a document id of 2000 bytes is needed',
+      "the stream's name has 2000 bytes",
     ],
   ])('a message %s is MALFORMED_MESSAGE, and nothing is committed', async (_, wrong, why) => {
     const { db, sequencer, counter } = setUp();

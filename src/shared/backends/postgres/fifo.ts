@@ -1,6 +1,7 @@
 import { memoized } from '../../core/lazy.ts';
 import { encodeName, hash, type Message } from '../../core/message.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
+import { streamInId } from '../../core/stream-id.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
 import {
   type CursorWrite,
@@ -248,7 +249,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
         sql`t.blocked_at IS NOT NULL AND left(t.id, ${scope.length}::int) = ${scope}`,
       );
       return found.map((one) => ({
-        stream: decodeURIComponent(one.id.slice(scope.length)),
+        stream: streamInId(one.id) ?? '',
         cursor: storedOfRow(one),
       }));
     },
