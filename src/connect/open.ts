@@ -21,7 +21,7 @@ import { checkParts } from '../shared/core/guards.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import type { ConnectOptions, FirestoreTransaction, Toolkit } from './api.ts';
-import { checkedConnect, checkStoreVariable } from './options.ts';
+import { checkedConnect, checkStoreVariables } from './options.ts';
 import { configOfOptions, toolkitOf } from './toolkit.ts';
 
 /** The calls of a runtime that the test helpers replace. */
@@ -57,7 +57,7 @@ export async function openToolkit<Transaction = FirestoreTransaction>(
   { replace, clients, topicSchedule, afterClose }: OpenParts = {},
 ): Promise<Toolkit<Transaction>> {
   const checked = checkedConnect(unchecked);
-  checkStoreVariable(checked, given);
+  checkStoreVariables(checked, given);
   const own =
     checked.emulator === true
       ? await (await import('../console/emulator.ts')).startEmulator()

@@ -97,11 +97,8 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
   /** Opened once, even if its schema has to be checked again. */
   const otherStore = lazy(async () => {
     const database = given.database ?? (config.postgres && (await postgresOf(config.postgres)));
-    if (database && prefix !== '' && !settings.REDIS_URL && !given.redis)
-      log.warn(
-        {},
-        `COLLECTION_PREFIX has no effect on Postgres; ${given.database ? 'pass the schema option to postgres()' : 'set DATABASE_SCHEMA'}`,
-      );
+    if (database && !given.database && prefix !== '' && !settings.REDIS_URL)
+      log.warn({}, 'COLLECTION_PREFIX has no effect on Postgres; set DATABASE_SCHEMA');
     const opened = database?.openStore({
       system,
       log,

@@ -1,10 +1,12 @@
+import pg from 'pg';
 import { describe, expect, test, vi } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import {
   checkedConnect,
   checkedSubscribe,
-  checkStoreVariable,
+  checkStoreVariables,
 } from '../../../src/connect/options.ts';
+import { postgres } from '../../../src/entry/postgres.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 const refusal = (text: RegExp) => ({
@@ -161,15 +163,25 @@ describe('a variable of the functions', () => {
 
   test('STORE=postgres is refused only if the connection would use Firestore by default', () => {
     const environment = { STORE: 'postgres\n' };
-    expect(() => checkStoreVariable({}, environment)).toThrow('pass database: postgres(pool)');
-    checkStoreVariable({}, { ...environment, CONSUMER: 'ptk-dedup' });
+    expect(() => checkStoreVariables({}, environment)).toThrow('pass database: postgres(pool)');
+    checkStoreVariables({}, { ...environment, CONSUMER: 'ptk-dedup' });
     for (const options of [
       { database: {} },
       { firestore: {} },
       { store: 'firestore' },
       { emulator: true },
     ])
-      checkStoreVariable(options as never, environment);
+      checkStoreVariables(options as never, environment);
+  });
+
+  test('COLLECTION_PREFIX is refused on Postgres unless the schema is chosen', () => {
+    const check = (options?: { schema: string }) => () =>
+      checkStoreVariables(
+        { database: postgres(new pg.Pool(), options) },
+        { COLLECTION_PREFIX: 'staging-' },
+      );
+    expect(check()).toThrow('pass the schema option');
+    expect(check({ schema: 'ptk' })).not.toThrow();
   });
 });
 

@@ -68,6 +68,7 @@ export function postgres(
       ? postgresStore(poolDriver(given, own, parts), own, parts)
       : pgliteStore(given, own, parts);
   return {
+    hasDefaultSchema: !options?.schema,
     openStore: (parts) => openStore(settings, parts),
     temporary(testId = newVersion()) {
       const own = { ...settings, schema: temporarySchemaOf(settings.schema, testId) };

@@ -25,6 +25,8 @@ export type OpenedStore<Transaction> = Store<Transaction> & { close(): Promise<v
  * @typeParam Transaction the transaction type that handlers receive
  */
 export type Database<Transaction> = {
+  /** The user has not said where the toolkit's tables are. */
+  readonly hasDefaultSchema?: boolean;
   /** Opens the store without sending a request. */
   openStore(parts: DatabaseParts): OpenedStore<Transaction>;
   /**
