@@ -69,7 +69,7 @@ export function createConsumerCheck({ config, store, system: { clock }, log }: R
     ).catch(logFailure(log, 'warn', 'work of a former consumer not checked', own));
     if (left)
       throw invalid(
-        `the subscription ${own.subscription} last ran with the consumer ${JSON.stringify(left.consumer)}, whose ${left.work} would never run under ${JSON.stringify(own.consumer)}. Set consumer: ${JSON.stringify(left.consumer)} until that work is done, or drop it with: npx pubsub-toolkit consumer remove ${quoted(left.consumer)}`,
+        `the subscription ${own.subscription} last ran with the consumer ${JSON.stringify(left.consumer)}, whose ${left.work} would never run under ${JSON.stringify(own.consumer)}. Set consumer: ${JSON.stringify(left.consumer)} until that work is done, or drop it with: npx pubsub-toolkit consumer remove ${quoted(left.consumer)} --force`,
       );
   };
 }
