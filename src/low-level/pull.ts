@@ -13,7 +13,8 @@ export type Pull = {
 
 /**
  * Starts a streaming pull that handles up to `concurrency` messages at a time and acks or nacks
- * each delivery exactly once.
+ * each delivery exactly once. On a subscription with message ordering, the messages of an ordering
+ * key run one at a time, and none overtakes a nacked message.
  *
  * ```ts
  * const subscription = pubsub.subscription('orders');

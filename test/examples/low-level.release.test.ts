@@ -18,7 +18,7 @@ import { createQueue, pushTo } from './pushes.ts';
 async function createOrders(deployment: Deployment) {
   const { pubsub } = await deployment.observer();
   const [created] = await pubsub.createTopic(topic);
-  await created.createSubscription(subscription, safeSubscription(false).fields);
+  await created.createSubscription(subscription, safeSubscription('subscriber').fields);
   const publish = (key: string, attributes = {}) =>
     created.publishMessage({
       data: Buffer.from(key),

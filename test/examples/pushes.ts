@@ -37,7 +37,7 @@ export async function pushTo(
   { topic, name, endpoint }: Readonly<Record<'topic' | 'name' | 'endpoint', string>>,
 ): Promise<void> {
   await pubsub.createTopic(topic);
-  const settings = { ...safeSubscription(false).fields, ackDeadlineSeconds: 600 };
+  const settings = { ...safeSubscription('subscriber').fields, ackDeadlineSeconds: 600 };
   if (deployment.target !== 'google') {
     const oidcToken = { serviceAccountEmail: token.account, audience: token.audience };
     const pushConfig = { pushEndpoint: endpoint, oidcToken };

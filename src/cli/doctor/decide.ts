@@ -164,7 +164,7 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   for (const { name, need, isForLetters, subscriptions } of topics) {
     const what = `topic ${name}`;
-    const subscribe = fixes.createSubscription(shortOf(name), name, isForLetters);
+    const subscribe = fixes.createSubscription(shortOf(name), name, 'deadLetters');
     if ('unchecked' in subscriptions) notChecked.push({ what, why: subscriptions.unchecked });
     else if (subscriptions.value === undefined) {
       const create = fixes.createTopic(name);
@@ -200,7 +200,7 @@ export function usableSubscriptionsOf(
 ): Part {
   const fixes = fixesFor(place);
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
-  for (const { name, found, registeredTopic } of subscriptions) {
+  for (const { name, found, registeredTopic, use } of subscriptions) {
     const what = `subscription ${name}`;
     if ('unchecked' in found) notChecked.push({ what, why: found.unchecked });
     else if (found.value === undefined)
@@ -208,7 +208,7 @@ export function usableSubscriptionsOf(
         level: 'error',
         what,
         why: `it does not exist${registeredTopic ? '' : ". Check the topic's name in this command"}`,
-        command: fixes.createSubscription(name, registeredTopic || shortOf(name)),
+        command: fixes.createSubscription(name, registeredTopic || shortOf(name), use),
       });
     else if (found.value.topic === deletedTopic)
       findings.push({
@@ -265,7 +265,7 @@ export function changeFor(
       return fixes.keepDeadLetters(name);
     case 'removeOrdering':
       // Pub/Sub cannot change the ordering of an existing subscription.
-      return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, topic)}`;
+      return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, topic, 'function')}`;
   }
 }
 

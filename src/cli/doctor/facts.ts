@@ -1,6 +1,7 @@
 import type { Attention } from '../../operator/reports/attention.ts';
 import type { FunctionKind } from '../../operator/subscriptions/decide-function.ts';
 import type { FieldSetting } from '../../shared/backends/google/admin.ts';
+import type { SubscriptionUse } from '../../shared/backends/google/safe-resources.ts';
 import type { DatabaseHealth } from '../../shared/backends/store/inspection.ts';
 import type {
   FifoSubscriptionRules,
@@ -107,6 +108,8 @@ export type Subscription = {
   readonly registeredTopic?: string | undefined;
   /** The settings of the function that receives the pushes. Overrides `Facts.consuming`. */
   readonly consuming?: Consuming;
+  /** What a missing subscription is for, unless a library's subscriber. */
+  readonly use?: SubscriptionUse;
 };
 
 export type Index = {

@@ -2,6 +2,7 @@ import { createRequire } from 'node:module';
 import { startEmulatorCommand } from '../../runtime/local/listening.ts';
 import {
   noExpiry,
+  type SubscriptionUse,
   safeQueue,
   safeRetries,
   safeSubscription,
@@ -74,8 +75,8 @@ export function fixesFor(place: DeploymentLocation) {
   return {
     createTopic: (name: string) => pubsub(`createTopic(${js(name)})`, gcloud.createTopic(name)),
 
-    createSubscription(name: string, topic: string, isForDeadLetters = false) {
-      const { fields, flags } = safeSubscription(isForDeadLetters, minimumBackOffSeconds);
+    createSubscription(name: string, topic: string, use: SubscriptionUse = 'subscriber') {
+      const { fields, flags } = safeSubscription(use, minimumBackOffSeconds);
       return pubsub(
         `topic(${js(topic)}).createSubscription(${js(name)}, { ${members(fields)} })`,
         gcloud.createSubscription(name, topic, flags),

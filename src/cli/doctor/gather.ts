@@ -198,11 +198,15 @@ export async function gatherFacts({
       ...(postgres && { postgres }),
       topics,
       // Omit dead-letter subscriptions unless they were named: consumer rules do not apply to them.
-      subscriptions: subscriptions.filter(
-        (one) =>
-          named.includes(one.name) ||
-          !(letterTopics.has(topicIn(one.found, place)) || isMadeForDeadLetters(one)),
-      ),
+      subscriptions: subscriptions
+        .filter(
+          (one) =>
+            named.includes(one.name) ||
+            !(letterTopics.has(topicIn(one.found, place)) || isMadeForDeadLetters(one)),
+        )
+        .map((one) =>
+          letterTopics.has(one.registeredTopic || one.name) ? { ...one, use: 'deadLetters' } : one,
+        ),
       consuming: consumingOf(sound, scope.kind),
       indexes,
       ...(fields && { fields }),
@@ -227,8 +231,13 @@ function withFunctionSettings(
   shell: SoundSettings,
 ): Subscription {
   const { name, found, registeredTopic } = subscription;
-  if (!('value' in found && found.value)) return subscription;
+  if (!('value' in found)) return subscription;
   const own = functions.find((one) => shortName(one.subscription) === shortName(name));
+  if (!found.value) {
+    const isOfShell = registeredTopic === undefined && hasVariablesOf(shell, name);
+    const isOfFunction = own || isOfShell || functionKindOf(name, '', registry);
+    return isOfFunction ? { ...subscription, use: 'function' } : subscription;
+  }
   if (own) return { name, found, consuming: consumingOf(own.sound, own.kind) };
   const { push, topic } = found.value;
   const kind = push && functionKindOf(name, push.account, registry);

@@ -1,6 +1,6 @@
 import type { RuntimeDependencies } from '../../runtime/open.ts';
 import { grpcCode } from '../../shared/backends/google/grpc.ts';
-import { safeRetries } from '../../shared/backends/google/safe-resources.ts';
+import { ordering, safeRetries } from '../../shared/backends/google/safe-resources.ts';
 import type { ProbeRun } from '../../shared/backends/store/probes.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullTopicName, hash } from '../../shared/core/message.ts';
@@ -24,6 +24,7 @@ import { readSubscription, readTopic } from './read-pubsub.ts';
 /** The shortest expiry that Pub/Sub allows is a day. */
 const temporarySubscription = {
   ...safeRetries(1).fields,
+  ...ordering.fields,
   expirationPolicy: { ttl: { seconds: 86_400 } },
   messageRetentionDuration: { seconds: 600 },
 };

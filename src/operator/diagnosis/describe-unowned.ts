@@ -1,3 +1,4 @@
+import { ordering } from '../../shared/backends/google/safe-resources.ts';
 import { gcloudIn } from '../../shared/core/gcloud.ts';
 import { quotedConsumer } from '../../shared/core/quoted.ts';
 import type { UnownedWork } from './decide-unowned.ts';
@@ -31,7 +32,7 @@ export function describeUnowned(work: UnownedWork): {
     command: gcloudIn(word(project, 'PROJECT')).createSubscription(
       word(subscription, 'NAME'),
       word(topic, 'TOPIC'),
-      '--message-filter=attributes:never_set',
+      `${ordering.flags} --message-filter=attributes:never_set`,
     ),
   };
 }

@@ -10,7 +10,7 @@ import {
   safeSubscription,
 } from '../../shared/backends/google/safe-resources.ts';
 import { factsOf, type SubscriptionFacts } from '../../shared/backends/transports/subscription.ts';
-import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { invalid, rethrowUnless, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { gcloudIn } from '../../shared/core/gcloud.ts';
 import { textWithGrant } from '../../shared/core/grants.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
@@ -62,6 +62,8 @@ export type ForPush = {
   readonly suggested?: TaskEndpoint;
 };
 
+type TopicUse = { readonly isForMessage?: true; readonly onCreated?: () => void };
+
 /** @throws INVALID_SETTINGS */
 export function checkTopicName(given: string): void {
   if (typeof given !== 'string' || !topicName.test(given))
@@ -84,7 +86,8 @@ export const defaultDeadLetterTopic = 'dead-letters';
 export interface Resources {
   /**
    * Resolves once the topic is known to exist, or cannot be checked.
-   * @param purpose `publish` warns if the call creates the topic, which then has no subscription
+   * @param purpose a new topic has no subscription, and would drop the message. So `publish` creates
+   * it only in the emulator's default mode, with a warning
    * @throws NOT_FOUND, SERVICE_UNAVAILABLE
    */
   topic(name: string, purpose?: 'publish'): Promise<void>;
@@ -196,28 +199,40 @@ export function createResources(
     }
   };
 
-  const checkTopic = async (given: string, name: string, onCreated?: () => void): Promise<void> => {
+  const checkTopic = async (given: string, name: string, use: TopicUse): Promise<void> => {
     const label = `topic ${given}`;
     try {
       const found = await lookUps.optional(label, () => broker.getTopic(name));
-      if (found === 'unavailable') postponed.set(label, () => checkTopic(given, name));
+      if (found === 'unavailable') postponed.set(label, () => checkTopic(given, name, use));
       if (schemaSettingsOf(found)) topicsWithSchema.add(name);
       if (found !== 'missing') return;
+      if (use.isForMessage && !(mayCreate && isLocal))
+        throw missing(
+          label,
+          gcloud.createTopic(name),
+          ', and so does a subscriber with create: true. Start the subscriber first, because a topic without a subscription drops its messages',
+        );
       if (!mayCreate) throw missing(label, gcloud.createTopic(name));
       const creating = broker.createTopic(name).then(() => true);
       // Another process may have been first, with a subscription.
-      if (await created(label, creating)) onCreated?.();
+      if (await created(label, creating)) use.onCreated?.();
     } catch (error) {
       topics.delete(name);
       throw error;
     }
   };
 
-  const topic = (given: string, onCreated?: () => void): Promise<void> => {
+  const topic = (given: string, use: TopicUse = {}): Promise<void> => {
     checkTopicName(given);
     if (postponed.size > 0) repeatPostponed();
     const name = fullTopicName(given, projectId);
-    return topics.getOrInsertComputed(name, () => checkTopic(given, name, onCreated));
+    const check = () => topics.getOrInsertComputed(name, () => checkTopic(given, name, use));
+    if (use.isForMessage || !mayCreate) return check();
+    // The check that is under way may be a publisher's, which creates nothing.
+    return check().catch((error: unknown) => {
+      rethrowUnless(error, 'NOT_FOUND');
+      return check();
+    });
   };
 
   const warnOfNoSubscription = (given: string): void => {
@@ -229,7 +244,9 @@ export function createResources(
   };
 
   const safeSettingsFor = (topic: string) =>
-    safeSubscription(fullTopicName(topic, projectId) === deadLetters);
+    fullTopicName(topic, projectId) === deadLetters
+      ? safeSubscription('deadLetters')
+      : safeSubscription(preset.isFunction ? 'function' : 'subscriber');
 
   const warnOfMissingSubscription = (
     name: string,
@@ -265,13 +282,14 @@ export function createResources(
       ...pushDeadline.fields,
       pushConfig: pushConfigOf(await forPush.create()),
     };
-    await topic(wanted, () => {
+    const onCreated = () => {
       if (of === undefined)
         log.info(
           { subscription: name },
           `created the topic ${wanted}, because the subscription names no topic; to read another topic, set the option topic`,
         );
-    });
+    };
+    await topic(wanted, { onCreated });
     const beforeMs = (await readClock?.()) ?? 0;
     const settings = { ...fields, ...push };
     // In manual time a back-off would not end by itself.
@@ -318,7 +336,7 @@ export function createResources(
 
   return {
     topic: (given: string, purpose?: 'publish') =>
-      topic(given, purpose && (() => warnOfNoSubscription(given))),
+      topic(given, purpose && { isForMessage: true, onCreated: () => warnOfNoSubscription(given) }),
 
     dispatchLimit: (queue: string): number | undefined => dispatchLimits.get(queue),
 

@@ -1,4 +1,4 @@
-import { lazy, memoized } from '../../shared/core/lazy.ts';
+import { lazy } from '../../shared/core/lazy.ts';
 import { withStoreTimeouts, withTimeout } from '../../shared/core/time.ts';
 import {
   type Entry,
@@ -23,12 +23,6 @@ export type OrderingKeys = ReturnType<typeof createOrderingKeys>;
  */
 export function createOrderingKeys(context: RuntimeContext) {
   const { publisher, ownWrites, system, log } = context;
-  const warnOnce = memoized((topic: string, which: string) =>
-    log.warn(
-      { topic },
-      `orderingKey does not order ${which}; give the messages that must stay in order the same stream`,
-    ),
-  );
   let last = { epoch: 0, seq: 0 };
 
   const streamFlush = lazy(async () => {
@@ -76,18 +70,6 @@ export function createOrderingKeys(context: RuntimeContext) {
   };
 
   return {
-    /** Warns once for each topic where an ordering key cannot keep its order. */
-    check(
-      { unnumbered: { topic, stream, message }, delay, isForwarded }: Prepared,
-      isInTransaction: boolean,
-    ): void {
-      if (message.orderingKey === undefined || message.orderingKey === stream || isForwarded)
-        return;
-      if (delay) warnOnce(topic, 'delayed messages');
-      else if (isInTransaction && stream !== '')
-        warnOnce(topic, 'messages of different streams in a transaction');
-    },
-
     /**
      * Creates outbox entries for messages with an ordering key and no stream. They sort after all
      * entries committed, or created by this process, earlier.

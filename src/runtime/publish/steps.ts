@@ -48,7 +48,7 @@ export function publishStepsOf(messages: readonly Prepared[]): PublishStep[] {
   );
 }
 
-/** The first is the message's pipeline. An ordering key does not order delayed messages. */
+/** The first is the message's pipeline. Only its stream orders a delayed message. */
 function queuesOf({ unnumbered, delay }: Prepared): string[] {
   const queues = unnumbered.stream === '' ? [] : [`stream ${unnumbered.stream}`];
   if (!delay && unnumbered.message.orderingKey !== undefined)

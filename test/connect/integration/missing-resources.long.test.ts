@@ -40,7 +40,7 @@ describe('missing resources with create: false', () => {
   test('the error for a missing subscription includes the gcloud command', async () => {
     const ptk = await connectWithoutCreating();
     await expect(ptk.subscribe('billing', recorder().handle, { topic: 'orders' })).rejects.toThrow(
-      `subscription billing does not exist. \`gcloud pubsub subscriptions create billing --topic=orders --min-retry-delay=1s --max-retry-delay=600s --expiration-period=never --project=${ptk.projectId}\` creates it`,
+      `subscription billing does not exist. \`gcloud pubsub subscriptions create billing --topic=orders --min-retry-delay=1s --max-retry-delay=600s --expiration-period=never --enable-message-ordering --project=${ptk.projectId}\` creates it`,
     );
   });
 

@@ -30,6 +30,34 @@ test('with create: true, messages arrive once, in order and later, without a que
   expect([keys.length, tasks(), warn.mock.calls]).toEqual([3, [], []]);
 });
 
+test('with create: true, a publisher creates no topic, and succeeds once the subscriber has started', async () => {
+  const ptk = await connectedAnew({ create: true });
+  const message = { key: 'a', text: '' };
+  for (const call of [
+    () => ptk.publish('orders', message),
+    () => ptk.publish('orders', { ...message, delayMs: 1 }),
+    () => ptk.transaction((transaction) => ptk.publish('orders', message, { transaction })),
+    () => ptk.delays.schedule('orders', message, { everyMs: 60_000 }),
+  ])
+    await expect(call()).rejects.toMatchObject({
+      code: 'NOT_FOUND',
+      message: expect.stringMatching(/^topic orders does not exist.*Start the subscriber first/),
+    });
+  expect((await ptk.pubsub.getTopics())[0]).toEqual([]);
+  const received = Promise.withResolvers<unknown>();
+  await ptk.subscribe('orders', ({ key }) => received.resolve(key));
+  await ptk.publish('orders', message);
+  expect(await received.promise).toBe('a');
+});
+
+test("a subscriber creates its topic although a publisher's look-up of it is under way", async () => {
+  const ptk = await connectedAnew({ create: true });
+  emulator().faults.add({ kind: 'slow-call', rpc: 'Publisher.GetTopic', times: 1, delayMs: 500 });
+  const publishing = ptk.publish('orders', { text: '' }).catch(() => {});
+  await expect(ptk.subscribe('orders', () => {})).resolves.toBeDefined();
+  await publishing;
+});
+
 test('a burst of messages for one document commits with few repeated runs', async () => {
   const ptk = await connectedAnew({ create: true });
   const revenue = ptk.firestore.doc('totals/revenue');

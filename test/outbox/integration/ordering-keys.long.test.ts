@@ -1,4 +1,4 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
 import type { Outgoing } from '../../../src/runtime/context/message.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
@@ -109,18 +109,50 @@ test('a delayed message in a list does not change the order of an ordering key',
   expect(arrived()).toEqual(['1', '2']);
 });
 
-test('an ordering key that cannot order is warned about once, with the fix', async () => {
-  const log = { debug() {}, info() {}, warn: vi.fn(), error() {} };
-  const ptk = await withTopic({ log });
-  await commit(ptk, ordered('1'), ordered('2', { stream: 'account-7' }));
-  await ptk.publish('orders', ordered('3', { stream: 'account-7', delayMs: 3_600_000 }));
-  expect(log.warn).not.toHaveBeenCalled();
-  for (const key of ['4', '5']) await ptk.publish('orders', ordered(key, { delayMs: 3_600_000 }));
-  await commit(ptk, ordered('6', { stream: 'a' }), ordered('7', { stream: 'b' }));
-  expect(log.warn.mock.calls.map(([, text]) => text)).toEqual([
-    expect.stringMatching(/does not order delayed messages.*same stream/),
-    expect.stringMatching(
-      /does not order messages of different streams in a transaction.*same stream/,
-    ),
+test('an ordering key that a delay or a stream would defeat is refused, with its whole list', async () => {
+  const ptk = await withTopic();
+  const refused = (call: Promise<unknown>, which: string) =>
+    expect(call).rejects.toMatchObject({
+      code: 'MALFORMED_MESSAGE',
+      message: expect.stringContaining(`orderingKey does not order ${which}`),
+    });
+  for (const how of [{ delayMs: 0 }, { id: 'i' }, { deliverAt: new Date(), stream: 'a' }]) {
+    await refused(ptk.publish('orders', [ordered('1'), ordered('2', how)]), 'delayed messages');
+    await refused(commit(ptk, ordered('3', how)), 'delayed messages');
+  }
+  await refused(commit(ptk, [ordered('4'), ordered('5', { stream: 'a' })]), 'different streams');
+  await refused(ptk.delays.schedule('orders', ordered('6'), { everyMs: 60_000 }), 'recurring');
+  await commit(ptk, ordered('7', { stream: 'account-7' }));
+  await ptk.publish('orders', ordered('8', { stream: 'account-7', delayMs: 3_600_000 }));
+  await ptk.publish('orders', ordered('9', { orderingKey: '', delayMs: 3_600_000 }));
+  await ptk.flush();
+  expect(arrived()).toEqual(['7']);
+});
+
+test('a handler may pass on the stream and ordering key that it received, but not add a stream', async () => {
+  const ptk = await withTopic();
+  await ptk.subscribe(
+    'carts',
+    async ({ key, data, attributes, stream, orderingKey }, { send }) => {
+      const copy = { topic: 'orders', data, attributes, orderingKey };
+      await send({ ...copy, key: `${key} derived` });
+      await send({ ...copy, key: `${key} same`, stream });
+    },
+    { transaction: true },
+  );
+  const refusal = Promise.withResolvers<unknown>();
+  await ptk.subscribe(
+    'other',
+    ({ data, orderingKey }, { send }) =>
+      send({ topic: 'orders', data, orderingKey, stream: 'new' }),
+    { topic: 'carts', transaction: true, onError: refusal.resolve },
+  );
+  await ptk.publish('carts', [
+    ordered('1', { stream: 'a' }),
+    ordered('2', { stream: 'account-7' }),
   ]);
+  await expect
+    .poll(() => arrived().toSorted(), { timeout: hangMs })
+    .toEqual(['1 derived', '1 same', '2 derived', '2 same']);
+  expect(String(await refusal.promise)).toContain('does not order different streams');
 });

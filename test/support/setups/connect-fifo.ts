@@ -34,7 +34,7 @@ export type ConnectFifoParts = RuntimeFifoParts & Pick<FifoParts, 'retry'>;
 
 const config = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' });
 const known = {
-  facts: factsOf(safeSubscription(false).fields),
+  facts: factsOf(safeSubscription('subscriber').fields),
   topic: 'projects/shop/topics/t',
   filter: '',
   absentMs: 0,

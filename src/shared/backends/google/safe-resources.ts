@@ -14,6 +14,7 @@ export type SubscriptionSettings = {
    */
   readonly expirationPolicy: { readonly ttl?: Seconds };
   readonly messageRetentionDuration?: Seconds;
+  readonly enableMessageOrdering?: boolean;
   readonly ackDeadlineSeconds?: number;
   readonly pushConfig?: ReturnType<typeof pushConfigOf>;
 };
@@ -49,15 +50,26 @@ export const safeRetries = (minimumSeconds: number) => ({
 
 export const noExpiry = { fields: { expirationPolicy: {} }, flags: '--expiration-period=never' };
 
+/** Without it Pub/Sub ignores ordering keys, and it cannot be enabled later. */
+export const ordering = {
+  fields: { enableMessageOrdering: true },
+  flags: '--enable-message-ordering',
+};
+
+/** What a subscription is for. */
+export type SubscriptionUse = 'subscriber' | 'function' | 'deadLetters';
+
 /**
  * Dead letters wait for an operator, so their subscription has the maximum retention. It has no
- * retry policy, because the back-off would hide each dead letter after it is inspected.
+ * retry policy, because the back-off would hide each dead letter after it is inspected, and no
+ * ordering, which would hide all but the first of an ordering key. A function's subscription has no
+ * ordering either: the fifo function may nack an early message, which would block its predecessor.
  */
 export function safeSubscription(
-  isForDeadLetters: boolean,
+  use: SubscriptionUse,
   minimumSeconds = 1,
 ): { fields: SubscriptionSettings; flags: string } {
-  if (isForDeadLetters)
+  if (use === 'deadLetters')
     return {
       fields: {
         ...noExpiry.fields,
@@ -66,10 +78,11 @@ export function safeSubscription(
       flags: `${noExpiry.flags} --message-retention-duration=31d`,
     };
   const retries = safeRetries(minimumSeconds);
-  return {
-    fields: { ...retries.fields, ...noExpiry.fields },
-    flags: `${retries.flags} ${noExpiry.flags}`,
-  };
+  const fields = { ...retries.fields, ...noExpiry.fields };
+  const flags = `${retries.flags} ${noExpiry.flags}`;
+  return use === 'function'
+    ? { fields, flags }
+    : { fields: { ...fields, ...ordering.fields }, flags: `${flags} ${ordering.flags}` };
 }
 
 /**

@@ -221,9 +221,16 @@ test.each([
   },
 );
 
-test('startPull ignores ordering keys', () => {
-  const { started, handle } = heldHandler();
-  const { fake } = fakePull(handle as never);
-  for (const id of ['1', '2']) fake.deliver(id, { orderingKey: 'a' });
-  expect(started).toHaveLength(2);
-});
+test.each([
+  [true, ['1']],
+  [false, ['1', '2']],
+])(
+  'with %s on the stream, a pull without rules, like startPull, starts %j',
+  (messageOrderingEnabled, ids) => {
+    const { started, handle } = heldHandler();
+    const { fake } = fakePull(handle as never);
+    Object.assign(fake, { _subscriber: { subscriptionProperties: { messageOrderingEnabled } } });
+    for (const id of ['1', '2']) fake.deliver(id, { orderingKey: 'a' });
+    expect(started).toEqual(ids);
+  },
+);

@@ -130,7 +130,7 @@ function itemOf(
     ...(isBelow(0.5) && { stream: 'replies' }),
     ...(mayDelayReply && isBelow(0.3) && { delayMs: delayMs() }),
   };
-  return {
+  const item: Item = {
     ...given,
     steps: Object.fromEntries(steps),
     way: pick('publish', 'transaction', 'transaction', 'runTransaction'),
@@ -139,4 +139,7 @@ function itemOf(
       isBelow(0.2) && { dueMs: given.atMs + delayMs() }),
     ...(isBelow(0.4) && { reply }),
   };
+  // `publish` refuses an ordering key on a delayed message.
+  const { orderingKey: _, ...unordered } = item;
+  return item.dueMs === undefined ? item : unordered;
 }
