@@ -21,6 +21,7 @@ const releasedPaths = [
 ];
 
 const leftovers = 'test/support/databases/leftovers.ts';
+const overview = 'examples/overview.mjs';
 const tracingTest = 'test/examples/handlers.release.test.ts';
 
 /**
@@ -52,6 +53,14 @@ export function releasedProject() {
       .replace('sdk-trace-base', 'sdk-trace')
       .replaceAll('BasicTracerProvider', 'TracerProvider')
       .replace('SimpleSpanProcessor(exporter)', 'SimpleSpanProcessor({ exporter })'),
+  );
+  // An upgrade step: a publisher creates no topic, so its subscriber starts first.
+  write(
+    overview,
+    readFileSync(join(folder, overview), 'utf8').replace(
+      '// The order, its event',
+      "await ptk.subscribe('reminders', () => {});\n$&",
+    ),
   );
   // The package has the deployables only as archives.
   symlinkSync(join(root, 'dist'), join(folder, 'dist'));

@@ -224,6 +224,24 @@ test('the suggested commands update or recreate a subscription that is unfit for
   await expectCommandsFixFindings(['subscription steps', 'subscription ordered'], more, ...both);
 });
 
+test.each([
+  ['a subscriber', {}, true],
+  ['a function', { FIFO_EARLY: 'nack' }, false],
+  ['dead letters', { DEAD_LETTER_TOPIC: 'missing-for-dead-letters' }, false],
+])(
+  'the command for a missing subscription of %s has the right ordering',
+  async (use, more, isOrdered) => {
+    const name = `missing-for-${use.replace(' ', '-')}`;
+    await pubsub.createTopic(name);
+    const { findings } = await doctor(more, '--subscription', name);
+    const { command = '' } = findings.find(({ what }) => what === `subscription ${name}`) ?? {};
+    await shell(command);
+    const [{ enableMessageOrdering }] = await pubsub.subscription(name).getMetadata();
+    await pubsub.subscription(name).delete();
+    expect(enableMessageOrdering).toBe(isOrdered);
+  },
+);
+
 test('the suggested commands unblock streams that need a relay, sweep, resume, reset or skip', async () => {
   const publisher = { publish: () => Promise.reject(new Error('it is dead')) };
   const { streams } = opened.store;

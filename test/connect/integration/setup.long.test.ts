@@ -150,6 +150,7 @@ describe('without the variables of emulators', () => {
       const ptk = await openToolkit({ ...clientsOf(bare), log }, {});
       onTestFinished(ptk.close);
       expect(matching(/ptk-parked.* migrate --firestore`$/)).toHaveLength(1);
+      await ptk.pubsub.createTopic('orders');
       const work = userData(ptk).transaction((transaction) =>
         ptk.publish('orders', { key: 'k', text: 'a' }, { transaction }),
       );
