@@ -32,7 +32,7 @@ export function describeUnowned(work: UnownedWork): {
     command: gcloudIn(word(project, 'PROJECT')).createSubscription(
       word(subscription, 'NAME'),
       word(topic, 'TOPIC'),
-      `${ordering.flags} --message-filter=attributes:never_set`,
+      `--message-filter=attributes:never_set ${ordering.flags}`,
     ),
   };
 }

@@ -2,18 +2,21 @@ import { malformed } from '../../shared/core/errors.ts';
 import type { Outgoing } from './message.ts';
 
 /**
- * Delayed messages are published when they are due, and the relay publishes each stream by itself.
- * Either would defeat an ordering key, unless it names the stream, which then keeps the order.
- * @param isRelayed the message waits in the outbox, and its order is the publisher's own choice
+ * A delayed message is published when it is due, and a stream's message waits in the outbox or at
+ * its subscriber without holding up other streams. Either would defeat an ordering key, unless it
+ * names the stream, which then keeps the order.
+ * @param isReceived whether a handler passes on the stream and ordering key that it received
  * @throws MALFORMED_MESSAGE
  */
 export function refuseDefeatedOrderingKey(
-  { orderingKey, stream }: Outgoing,
-  { isDelayed, isRelayed }: { readonly isDelayed: boolean; readonly isRelayed: boolean },
+  message: Outgoing,
+  isDelayed: boolean,
+  isReceived: (message: Outgoing) => boolean,
 ): void {
+  const { orderingKey, stream } = message;
   if (!orderingKey || orderingKey === stream) return;
   const fix = 'remove orderingKey, and give the messages that must stay in order the same stream';
   if (isDelayed) throw malformed(`orderingKey does not order delayed messages; ${fix}`);
-  if (isRelayed && stream !== undefined)
-    throw malformed(`orderingKey does not order different streams in a transaction; ${fix}`);
+  if (stream !== undefined && !isReceived(message))
+    throw malformed(`orderingKey does not order messages of different streams; ${fix}`);
 }

@@ -72,7 +72,7 @@ test('a message does not overtake those that its process has committed under its
   await commit(ptk, ordered('1'));
   await Promise.all([ptk.publish('orders', ordered('2')), ptk.publish('orders', ordered('3'))]);
   await commit(ptk, ordered('4'));
-  await ptk.publish('orders', ordered('5', { stream: 's' }));
+  await ptk.publish('orders', ordered('5', { stream: 'account-7' }));
   expect(arrived()).toEqual(keysUpTo(5));
 });
 
@@ -86,11 +86,12 @@ test('a key that is committed again under an ordering key is published again, an
 });
 
 test.each(['list', 'calls'])(
-  'an ordering key keeps its order across streams and plain messages: %s',
+  'an ordering key keeps its order across its stream and plain messages: %s',
   async (way) => {
     const ptk = await withTopic();
-    const streams = ['a', 'b', undefined, 'a', 'a', undefined, 'b'];
-    const messages = streams.map((stream, index) => ordered(String(index + 1), { stream }));
+    const messages = keysUpTo(7).map((key) =>
+      ordered(key, { stream: Number(key) % 3 === 0 ? undefined : 'account-7' }),
+    );
     slowFirstPublish();
     await (way === 'list'
       ? ptk.publish('orders', messages)
@@ -102,8 +103,8 @@ test.each(['list', 'calls'])(
 test('a delayed message in a list does not change the order of an ordering key', async () => {
   const ptk = await withTopic();
   await ptk.publish('orders', [
-    { key: 'later', stream: 'a', text: '', delayMs: 3_600_000 },
-    ordered('1', { stream: 'a' }),
+    { key: 'later', stream: 'account-7', text: '', delayMs: 3_600_000 },
+    ordered('1', { stream: 'account-7' }),
     ordered('2'),
   ]);
   expect(arrived()).toEqual(['1', '2']);
@@ -120,7 +121,9 @@ test('an ordering key that a delay or a stream would defeat is refused, with its
     await refused(ptk.publish('orders', [ordered('1'), ordered('2', how)]), 'delayed messages');
     await refused(commit(ptk, ordered('3', how)), 'delayed messages');
   }
-  await refused(commit(ptk, [ordered('4'), ordered('5', { stream: 'a' })]), 'different streams');
+  const mixed = [ordered('4'), ordered('5', { stream: 'a' })];
+  await refused(ptk.publish('orders', mixed), 'messages of different streams');
+  await refused(commit(ptk, mixed), 'messages of different streams');
   await refused(ptk.delays.schedule('orders', ordered('6'), { everyMs: 60_000 }), 'recurring');
   await commit(ptk, ordered('7', { stream: 'account-7' }));
   await ptk.publish('orders', ordered('8', { stream: 'account-7', delayMs: 3_600_000 }));
@@ -147,12 +150,13 @@ test('a handler may pass on the stream and ordering key that it received, but no
       send({ topic: 'orders', data, orderingKey, stream: 'new' }),
     { topic: 'carts', transaction: true, onError: refusal.resolve },
   );
-  await ptk.publish('carts', [
-    ordered('1', { stream: 'a' }),
-    ordered('2', { stream: 'account-7' }),
-  ]);
+  const carts = ptk.pubsub.topic('carts', { messageOrdering: true });
+  for (const [key, stream] of Object.entries({ 1: 'a', 2: 'account-7' })) {
+    const attributes = { 'ptk-key': key, 'ptk-stream': stream, 'ptk-epoch': '1', 'ptk-seq': '1' };
+    await carts.publishMessage({ data: Buffer.from(key), attributes, orderingKey: 'account-7' });
+  }
   await expect
     .poll(() => arrived().toSorted(), { timeout: hangMs })
     .toEqual(['1 derived', '1 same', '2 derived', '2 same']);
-  expect(String(await refusal.promise)).toContain('does not order different streams');
+  expect(String(await refusal.promise)).toContain('does not order messages of different streams');
 });
