@@ -48,6 +48,25 @@ describe.each(['subscribe', 'receive'] as const)('a subscription that %s creates
   });
 });
 
+test('a pushed backlog of a stream with an ordering key does not wait for a batch at each message', async () => {
+  const ptk = await connectedAnew();
+  const keys: string[] = [];
+  const receiver = await ptk.receive(
+    'orders',
+    (batch) => void keys.push(...batch.map(({ key }) => key)),
+    { topic: 'orders', batch: { waitMs: 600_000 } },
+  );
+  const sent = Array.from({ length: 10 }, (_, index) => String(index + 1));
+  for (const key of sent) {
+    const attributes = { 'ptk-key': key, 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': key };
+    const publishTime = new Date(Date.now() - 600_000);
+    const message = { messageId: key, publishTime, attributes, orderingKey: 's' };
+    const body = JSON.stringify({ message });
+    await receiver.fetch(new Request('http://127.0.0.1/', { method: 'POST', body }));
+  }
+  expect(keys).toEqual(sent);
+});
+
 test('an existing subscription, and that of the dead letters, have no ordering', async () => {
   const ptk = await connectedAnew();
   await createSubscription(ptk, 'orders');
