@@ -15,7 +15,11 @@ describe.each(['subscribe', 'receive'] as const)('a subscription that %s creates
   async function started(handle: (given: never) => unknown, options?: AnySubscribeOptions) {
     const warn = vi.fn();
     const ptk = await connectedAnew({ log: { ...silentLog, warn, error: warn } });
-    await ptk[call]('orders', handle as never, { topic: 'orders', ...options } as never);
+    await (ptk[call] as Toolkit['subscribe'])(
+      'orders',
+      handle as never,
+      { topic: 'orders', ...options } as never,
+    );
     return { ptk, warnings: () => warn.mock.calls.map(([, text]) => text) };
   }
 
