@@ -86,6 +86,8 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transa
         throw malformed(
           'stream is set, but a recurring message would repeat its sequence number; remove stream',
         );
+      if (message.orderingKey)
+        throw malformed('orderingKey does not order recurring messages; remove orderingKey');
       if (delayMs !== undefined || deliverAt !== undefined)
         throw malformed(
           'the recurrence sets the due times; remove delayMs and deliverAt from the message',

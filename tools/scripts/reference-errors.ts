@@ -37,7 +37,7 @@ const remedies: Readonly<Record<ErrorCode, string>> = {
   STREAM_CONTENDED:
     'Publish again with the same key. If it happens often, spread the messages over more streams.',
   NOT_FOUND:
-    'Create the resource with the command in the error message, or pass `create: true` to `connect`.',
+    'Create the resource with the command in the error message, or pass `create: true` to `connect`. For a topic, start its subscriber first.',
   INVALID_SETTINGS:
     'Correct the [option](options.md) or [variable](settings.md) that the error names.',
 };

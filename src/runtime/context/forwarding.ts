@@ -24,6 +24,7 @@ type Received = Pick<Message, 'data' | 'attributes'>;
 type Handled = Received & {
   readonly subscription: string;
   readonly key: string;
+  readonly orderingKey: string;
   transactionTopics?: Set<string>;
 };
 
@@ -72,6 +73,8 @@ export interface Forwarding {
   handling(jobs: Jobs, handle: () => unknown): Promise<unknown>;
   /** Whether the caller is the running handler of the message with this key from this topic. */
   isHandling(key: string, topic: string): boolean;
+  /** Whether a running handler received a message with this stream and this ordering key. */
+  isReceivedOrder(message: Outgoing): boolean;
   /**
    * The stream that a message's attributes were copied from, if any, and what this connection's
    * handlers are doing with it.
@@ -145,6 +148,8 @@ export function createForwarding(
       (calling.getStore() ?? []).some(
         (one) => running.has(one) && one.key === key && topics.get(one.subscription) === topic,
       ),
+    isReceivedOrder: ({ stream, orderingKey }: Outgoing): boolean =>
+      runningWith(attribute.stream, stream).some((one) => one.orderingKey === orderingKey),
 
     originOf({ attributes }: Outgoing, topic: string, isInTransaction: boolean) {
       const source = attributes && positionOf({ attributes }).stream;
@@ -167,7 +172,7 @@ export function createForwarding(
       const handled = jobs.map(
         ({ message, input: { data, attributes, subscription } = message, key = '' }): Handled => {
           deliveredAttributes.set(attributes, subscription);
-          return { data, attributes, subscription, key };
+          return { data, attributes, subscription, key, orderingKey: message.orderingKey };
         },
       );
       for (const one of handled) running.add(one);

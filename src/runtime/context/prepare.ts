@@ -20,6 +20,7 @@ import {
 import type { Config } from '../config/config.ts';
 import { checkOwnAttributes } from './attribute-mistakes.ts';
 import { decideForward } from './decide-forwarding.ts';
+import { refuseDefeatedOrderingKey } from './decide-ordering-key.ts';
 import type { Forwarding } from './forwarding.ts';
 import { draftOf, type Outgoing } from './message.ts';
 
@@ -133,6 +134,7 @@ function preparedAsGiven(
     topic: fullTopicName(topic, projectId),
   };
   if (isInTransaction) requireKey(draft);
+  refuseDefeatedOrderingKey(given, isDelayed(given), context.forwarding.isReceivedOrder);
   const { stream } = given;
   const isInOutbox = isInTransaction || stream !== undefined;
   const rules = isDelayed(given)

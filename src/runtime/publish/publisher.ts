@@ -180,9 +180,6 @@ export function createPublishing<Transaction>(
     topic: string,
     messages: readonly Prepared[],
   ): Promise<Published[]> => {
-    for (const one of messages) {
-      orderingKeys.check(one, false);
-    }
     const calledAtMs = clock.monotonicMs();
     const checked = resources.topic(topic, 'publish');
     const outcomes = new Map<Prepared, PublishOutcome | undefined>();

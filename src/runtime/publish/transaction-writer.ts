@@ -172,9 +172,6 @@ export function createTransactionWriter<Transaction>(
     group: readonly Prepared[],
     sender?: string,
   ): Promise<Published[]> => {
-    for (const one of group) {
-      orderingKeys.check(one, true);
-    }
     await resources.topic(topic, 'publish');
     const [refusal] = (await checkSchema(group.map(({ unnumbered }) => unnumbered))).values();
     if (refusal) throw refusal;

@@ -171,10 +171,7 @@ export function createBatches(
           maxWaitMs === undefined
             ? undefined
             : system.clock.after(maxWaitMs, () => startOrWithdraw(entry));
-        collector.add(
-          entry,
-          gate ? limits.waitMs : batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()),
-        );
+        collector.add(entry, batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()));
         gate?.onJoined(isSuspect);
       });
     },
