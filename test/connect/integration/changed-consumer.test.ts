@@ -29,7 +29,7 @@ test.each([
   await leave(ptk, postpone, 'crm', stream);
   const { got, handle } = recorder();
   for (const connection of [ptk, await connected()])
-    for (const start of [connection.subscribe, connection.receive])
+    for (const start of [connection.subscribe, connection.receive] as Toolkit['subscribe'][])
       await expect(start('crm', handle, { consumer: 'new' })).rejects.toMatchObject(refusal(work));
 
   const former = await ptk.subscribe('crm', handle, { retry: {} });
