@@ -15,7 +15,7 @@ type Forward = (
   message: Outgoing,
   context: Context,
 ) => Promise<{ readonly key: string }>;
-const publish: Forward = (ptk, message) => ptk.publish('mails', message);
+const publish: Forward = (ptk, message) => ptk.publish('mails', message, { transaction: false });
 const publishWithin: Forward = (ptk, message, { transaction }) =>
   ptk.publish('mails', message, { transaction });
 const send: Forward = (_, message, context) => context.send({ topic: 'mails', ...message });
@@ -85,14 +85,14 @@ test.each(routes.slice(0, 2))(
 );
 
 test.each<[string, Forward]>([
-  ['it is delayed', (ptk, message) => ptk.publish('mails', { ...message, delayMs: 0 })],
+  ['it is delayed', (ptk, message, context) => publish(ptk, { ...message, delayMs: 0 }, context)],
   [
     'it exceeds',
-    (ptk, message) => ptk.publish('mails', { ...message, text: 'a'.repeat(1_100_000) }),
+    (ptk, message, context) => publish(ptk, { ...message, text: 'a'.repeat(1_100_000) }, context),
   ],
   [
     'it has an orderingKey',
-    (ptk, message) => ptk.publish('mails', { ...message, orderingKey: 'customer' }),
+    (ptk, message, context) => publish(ptk, { ...message, orderingKey: 'customer' }, context),
   ],
   [
     'its handler also forwards',
