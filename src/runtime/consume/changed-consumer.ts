@@ -59,7 +59,7 @@ export function createConsumerCheck({ config, store, system: { clock }, log }: R
   };
 
   return async ({ name, consumer }: SubscriptionConfig): Promise<void> => {
-    if (!config.registers) return;
+    if (!config.registers || !(config.hasDatabase || consumer.mode === 'inbox')) return;
     const own = { consumer: consumer.name, subscription: shortName(name) };
     const left = await withTimeout(
       clock,

@@ -336,7 +336,7 @@ describe.each(places)('the transaction of a handler, %s', (name, place, fifo) =>
           // The next two calls need one of the toolkit's internal connections, while the handler
           // holds a connection of the application's pool.
           await send({ topic: 'mails', text: 'x', orderingKey: 'k' });
-          await worker.delays.cancel('nothing');
+          await worker.delays.cancel('nothing', { transaction: false });
         },
         options,
       );

@@ -49,10 +49,14 @@ export function handlerOf(
     if (!isFlawed && !strikes('handler fails', plan.handler.fails)) return;
     try {
       if (isFlawed && flaw.how === 'publishes')
-        await toolkit.publish(topic === 'parcels' ? 'orders' : 'parcels', {
-          text: 'refused',
-          attributes: { tooLong: 'x'.repeat(2_000) },
-        });
+        await toolkit.publish(
+          topic === 'parcels' ? 'orders' : 'parcels',
+          {
+            text: 'refused',
+            attributes: { tooLong: 'x'.repeat(2_000) },
+          },
+          { transaction: false },
+        );
       throw new Error(`the handler of ${run.id} failed`);
     } finally {
       run.end = 'failed';
