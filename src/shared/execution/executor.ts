@@ -254,10 +254,15 @@ export function createExecutor(
     /** The handler of a batch may sort or empty its array. */
     const passed = [...messages];
     let perMessage: Result[] | undefined;
-    const resultsIn = async (returned: unknown) =>
-      Array.isArray(returned)
-        ? matchVerdicts(await Promise.allSettled(returned), messages, passed)
-        : undefined;
+    /** A batch handler runs until the promises in its array have settled. */
+    const settled = async (returning: Promise<unknown>) => {
+      const returned = await returning;
+      perMessage =
+        isBatched && Array.isArray(returned)
+          ? matchVerdicts(await Promise.allSettled(returned), messages, passed)
+          : undefined;
+      return returned;
+    };
 
     const result = await withDeadline(jobs, permit, async (signal) => {
       const context: Context = Object.assign(
@@ -270,26 +275,26 @@ export function createExecutor(
       const { fence } = first.context;
       if (fence !== undefined && !isBatched) fences.give(context, fence);
       const handle = () => handler((isBatched ? passed : first.input) as never, context as never);
-      let handled: Promise<unknown> | undefined;
-      const throughMiddleware = () =>
-        callThrough(
-          middleware,
-          { subscription, messages: [...messages], attempt, signal: context.signal },
-          () => (handled = Promise.try(handle)),
-        );
-      const wrapped = middleware.length > 0 ? throughMiddleware : handle;
-      const scoped = sends ? () => insideTransaction(wrapped) : wrapped;
-      let returned = await (options.track ? options.track(jobs, scoped) : scoped());
-      if (isBatched) perMessage = await resultsIn(returned);
       const isDone = (one: Result) => classify(one, first, rules).kind === 'done';
-      const commits = () => (perMessage ?? [fulfilled(returned)]).every(isDone);
-      // A middleware's ack must not commit the writes of a handler that did not succeed.
-      if (sends && handled && commits()) {
-        returned = await handled;
-        if (isBatched) perMessage = await resultsIn(returned);
-      }
+      const succeeds = (returned: unknown) => (perMessage ?? [fulfilled(returned)]).every(isDone);
+      const throughMiddleware = async () => {
+        let handled: Promise<unknown> | undefined;
+        const returned = await settled(
+          callThrough(
+            middleware,
+            { subscription, messages: [...messages], attempt, signal: context.signal },
+            () => (handled = Promise.try(handle)),
+          ),
+        );
+        // A middleware's ack must not commit the writes of a handler that did not succeed.
+        return sends && handled && succeeds(returned) ? settled(handled) : returned;
+      };
+      const direct = isBatched ? () => settled(Promise.try(handle)) : handle;
+      const wrapped = middleware.length > 0 ? throughMiddleware : direct;
+      const scoped = sends ? () => insideTransaction(wrapped) : wrapped;
+      const returned = await (options.track ? options.track(jobs, scoped) : scoped());
       // The error of a send must not replace the handler's own failure or verdict.
-      if (sends?.hasUnawaited() && commits()) await sends.unawaited();
+      if (sends?.hasUnawaited() && succeeds(returned)) await sends.unawaited();
       return returned;
     });
 

@@ -1,4 +1,6 @@
+import { setImmediate } from 'node:timers/promises';
 import { expect, test } from 'vitest';
+import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
 const { connected, connectedAnew } = connections();
@@ -59,3 +61,33 @@ test('a callback that a transaction has left behind may publish once the transac
   await ptk.settled();
   expect(got).toEqual(['afterwards']);
 });
+
+test('a batch handler is inside its transaction until the promises in its array have settled', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('orders', () => {});
+  const errors: unknown[] = [];
+  const handleOne = async () => {
+    await setImmediate();
+    await ptk.publish('orders', { text: 'a' }).catch((error) => errors.push(error));
+  };
+  await ptk.subscribe('carts', (messages) => messages.map(handleOne), {
+    transaction: true,
+    batch: { size: 1 },
+  });
+  await ptk.publish('carts', { text: 'a' });
+  await ptk.settled();
+  expect(errors).toMatchObject([refusal('publish')]);
+});
+
+if (onPostgres)
+  test("the callback of a transaction's query is inside that transaction", async () => {
+    const ptk = await connectedAnew();
+    await ptk.subscribe('orders', () => {});
+    const publishing = ptk.transaction(
+      (client) =>
+        new Promise((resolve) =>
+          Object(client).query('SELECT 1', () => resolve(ptk.publish('orders', { text: 'a' }))),
+        ),
+    );
+    await expect(publishing).rejects.toMatchObject(refusal('publish'));
+  });

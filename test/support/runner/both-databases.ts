@@ -62,6 +62,7 @@ export const storeDependent: readonly string[] = [
   // This file tests stored stream messages that are larger than a megabyte.
   'test/deployables/e2e/large-messages.release.test.ts',
   // These files test transactions and their commits.
+  'test/connect/integration/forgotten-transaction.test.ts',
   'test/connect/integration/lost-commits.test.ts',
   'test/connect/integration/receive.release.test.ts',
   'test/connect/integration/rolled-back-calls.long.test.ts',

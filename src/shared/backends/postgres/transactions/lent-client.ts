@@ -1,3 +1,4 @@
+import { AsyncResource } from 'node:async_hooks';
 import type { Queryable } from '../connection/driver.ts';
 import { controlsTransaction, nestedCommandOf } from '../decide.ts';
 import { type LentHooks, type LoanEvents, loanEventsKey } from './lent-hooks.ts';
@@ -43,6 +44,14 @@ function sendTracked(
   const result = send(args);
   if (typeof Object(result).then === 'function') Object(result).then(() => onEnd(undefined), onEnd);
   return result;
+}
+
+/** `pg` calls a callback in the async context of its socket, which is outside the transaction. */
+function withBoundCallback(args: unknown[]): unknown[] {
+  const callback = args.at(-1);
+  return typeof callback === 'function'
+    ? args.with(-1, AsyncResource.bind(callback as () => void))
+    : args;
 }
 
 /** Returns at once what `query` would return: a stream, nothing for a callback, or else a promise. */
@@ -94,7 +103,8 @@ export function lendClient<Client extends Queryable>(client: Client, loan: Loan)
     return savepointCommands[command];
   };
 
-  const call = (name: PropertyKey, send: (args: unknown[]) => unknown, args: unknown[]) => {
+  const call = (name: PropertyKey, send: (args: unknown[]) => unknown, given: unknown[]) => {
+    const args = withBoundCallback(given);
     const [query] = args;
     const text = translate(name, textIn(query));
     if (text instanceof Error) {
