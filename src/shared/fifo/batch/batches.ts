@@ -104,7 +104,9 @@ export function createBatches(
 
   const handle = async (entries: readonly Entry[]): Promise<'done' | 'split'> => {
     for (let left = entries.filter(isLeft); left.length > 0; left = left.filter(isLeft)) {
-      const [first, ...rest] = entriesSharingTransaction(left);
+      const sharing = entriesSharingTransaction(left);
+      // External effects must not run again because an earlier message of their stream does.
+      const [first, ...rest] = sharing[0]?.job.hasExternalEffects ? headsOf(sharing) : sharing;
       if (first && (await call(first, ...rest)) === 'split') return 'split';
       const heads = first ? [] : headsOf(left);
       await Promise.all(heads.map(({ outcome, end }) => outcome && end(outcome)));

@@ -45,3 +45,27 @@ test.each<[string, Record<string, () => unknown>, string]>([
     expect(saved.filter((key) => key === 'x')).toHaveLength(1);
   },
 );
+
+test("with effects: 'external', a stream's later messages wait instead of running twice", async () => {
+  const ptk = await connectedAnew();
+  const saved: string[] = [];
+  let isBusy = true;
+  const handleOne = ({ key }: Delivered) => {
+    if (key !== 'b' || !isBusy) return void saved.push(key);
+    isBusy = false;
+    return postpone();
+  };
+  await ptk.subscribe('accounts', (messages) => messages.map(handleOne), {
+    batch: { size: 4, waitMs: 600_000 },
+    effects: 'external',
+    retry: {},
+  });
+  await ptk.publish(
+    'accounts',
+    [...'abcd'].map((key) => ({ key, stream: 'customer-4', text: key })),
+  );
+  await expect.poll(() => isBusy).toBe(false);
+  await emulator().time.advance(120_000);
+  await ptk.settled();
+  expect(saved.join('')).toBe('abcd');
+});
