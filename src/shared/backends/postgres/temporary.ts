@@ -1,4 +1,4 @@
-import { readlinkSync } from 'node:fs';
+import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
 import { hash } from '../../core/message.ts';
 import type { Driver } from './connection/driver.ts';
@@ -6,11 +6,12 @@ import { sql, statementOf } from './sql.ts';
 
 // A temporary schema is named after its process, so that a later one can drop what a kill has left.
 
-/** Identifies the processes whose ids this process can look up. Containers may share a host name. */
+/** Identifies the processes whose ids this process can look up. Containers and cloned machines may share a host name. */
 function machineId(): string {
   let namespace = '';
   try {
-    namespace = readlinkSync('/proc/self/ns/pid');
+    namespace =
+      readlinkSync('/proc/self/ns/pid') + readFileSync('/proc/sys/kernel/random/boot_id', 'utf8');
   } catch {
     // Only Linux has namespaces.
   }

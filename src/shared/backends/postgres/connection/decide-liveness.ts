@@ -1,4 +1,3 @@
-import { sqlStateOf } from '../decide.ts';
 import type { Backend } from './cancel.ts';
 import type { Row } from './driver.ts';
 
@@ -29,9 +28,12 @@ export function seemsDead({ backend, isStreaming }: Quiet, survey: Survey): bool
   return !isStreaming && session.awaits_client === 'true';
 }
 
-/** A server that is full or shuts down refuses new connections, and still serves the old ones. */
+/**
+ * Only silence speaks against the old connections. A server or proxy that refuses a login, and a
+ * password or address that cannot be fetched, leave them working.
+ */
 export const surveyAfterFailedLogin = (error: unknown): Survey =>
-  sqlStateOf(error) !== undefined ||
-  ['ECONNREFUSED', 'ENOENT', 'EMFILE'].includes(Object(error).code)
-    ? 'unknown'
-    : 'unreachable';
+  ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH'].includes(Object(error).code) ||
+  /^(Connection terminated due to connection )?timeout\b/.test(Object(error).message)
+    ? 'unreachable'
+    : 'unknown';
