@@ -1,5 +1,7 @@
 import type { OutgoingHttpHeaders } from 'node:http';
 import { invalid } from '../shared/core/errors.ts';
+import { tryParseJson } from '../shared/core/json.ts';
+import { asBuffer } from '../shared/core/message.ts';
 
 /** The stored first response. `body` is base64, or null if it was too large. */
 export type Kept = {
@@ -8,10 +10,13 @@ export type Kept = {
   readonly body: string | null;
 };
 
-/** Whether a parsed body is the envelope of a pushed message. */
-export function isPush(body: unknown): boolean {
-  const { message, subscription } = Object(body);
-  return typeof subscription === 'string' && typeof Object(message).messageId === 'string';
+/** The envelope of a pushed message, if the body is one, whether it is parsed, text or bytes. */
+export function envelopeIn(body: unknown): object | undefined {
+  const text = body instanceof Uint8Array ? asBuffer(body).toString() : body;
+  const parsed = Object(typeof text === 'string' ? tryParseJson(text) : text);
+  const { message, subscription } = parsed;
+  const isPush = typeof subscription === 'string' && typeof Object(message).messageId === 'string';
+  return isPush ? parsed : undefined;
 }
 
 /** These statuses ask the client to retry later. */
@@ -33,8 +38,8 @@ export function replayOf(result: unknown, isPushed: boolean): Kept | undefined {
   return body !== null || isPushed ? { status, headers, body } : undefined;
 }
 
-/** An empty id, and what `String` makes of a missing id or of a whole user. */
-const noIds: readonly string[] = ['', 'undefined', 'null', '[object Object]'];
+/** An empty id, and what `String` or a template makes of missing ids or of a whole user. */
+const noId = /^(?:(?:undefined|null|\[object Object\])[ /:|_.,-]*)*$/;
 
 /**
  * Checks what `scopeOf` returned. From a function that reads the request, `null` means that the
@@ -43,7 +48,7 @@ const noIds: readonly string[] = ['', 'undefined', 'null', '[object Object]'];
  */
 export function checkedScope(scope: unknown, readsRequest: boolean): string | null {
   if (scope === null && !readsRequest) return scope;
-  if (typeof scope === 'string' && !noIds.includes(scope)) return scope;
+  if (typeof scope === 'string' && !noId.test(scope)) return scope;
   const found =
     scope === null || typeof scope === 'string'
       ? JSON.stringify(scope)

@@ -14,7 +14,7 @@ import { isObject } from '../shared/core/json.ts';
 import { fittingKey } from '../shared/core/message.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { checkedScope, isFinal, isPush, type Kept, replayOf } from './decide.ts';
+import { checkedScope, envelopeIn, isFinal, type Kept, replayOf } from './decide.ts';
 import {
   type Answer,
   type HeldResponse,
@@ -309,7 +309,8 @@ function identityOf(
   scope: string | null,
 ): Identity | Problem {
   const { method = '', originalUrl, baseUrl, path, route } = request;
-  const body = bodyOf(request);
+  const envelope = envelopeIn(request.body);
+  const body = bodyOf(request, envelope);
   if (typeof body === 'object' && 'status' in body) return body;
   const digest = createHash('sha256')
     .update(JSON.stringify([method, originalUrl]))
@@ -318,12 +319,16 @@ function identityOf(
   return {
     key: JSON.stringify([method, `${baseUrl}${route?.path ?? path}`, scope, headerKey]),
     fingerprint: digest.digest('hex'),
-    isPushed: isPush(request.body),
+    isPushed: envelope !== undefined,
   };
 }
 
 /** The body to fingerprint: raw data, or JSON with sorted properties. */
-function bodyOf({ body, headers }: HttpRequest): Uint8Array | string | Problem {
+function bodyOf(
+  { body, headers }: HttpRequest,
+  envelope: object = {},
+): Uint8Array | string | Problem {
+  if ('deliveryAttempt' in envelope) return canonical(comparedOf(envelope));
   if (body instanceof Uint8Array || typeof body === 'string') return body;
   if (body !== undefined) return canonical(comparedOf(body));
   const isSent =

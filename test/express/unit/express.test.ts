@@ -194,14 +194,21 @@ describe('a key', () => {
     expect((await send('/o', { method: 'POST', body, headers })).status).toBe(400);
   });
 
-  test.each([undefined, null, '', 7, 'undefined', 'null', String({}), Promise.resolve('a')])(
-    'with the invalid scope %j gets 500, and the handler does not run',
-    async (scope) => {
-      const { post, runs } = await counted({ scopeOf: (_request) => scope as string });
-      expect((await post('/o')).status).toBe(500);
-      expect(runs()).toBe(0);
-    },
-  );
+  test.each([
+    undefined,
+    null,
+    '',
+    7,
+    'undefined',
+    'null/undefined',
+    'null',
+    String({}),
+    Promise.resolve('a'),
+  ])('with the invalid scope %j gets 500, and the handler does not run', async (scope) => {
+    const { post, runs } = await counted({ scopeOf: (_request) => scope as string });
+    expect((await post('/o')).status).toBe(500);
+    expect(runs()).toBe(0);
+  });
 });
 
 test.each<[object, RegExp]>([

@@ -67,3 +67,20 @@ test('a request that only has the field names of a push keeps its refusal', asyn
   const request = { message: 'Please cancel', subscription: 'pro' };
   expect(await send(request, request)).toEqual([400, 400]);
 });
+
+test.each(['text/plain', 'application/octet-stream'])(
+  'a push that is read as %s runs again after a refusal',
+  async (type) => {
+    const app = guardedApp();
+    const statuses = [400, 201];
+    app.post('/', (_request, response) => void response.sendStatus(statuses.shift() ?? 500));
+    const { send } = await serve(app);
+    const headers = { 'content-type': type, 'idempotency-key': 'k' };
+    const answers: number[] = [];
+    for (const deliveryAttempt of [1, 2, 3]) {
+      const body = JSON.stringify({ ...envelope, deliveryAttempt });
+      answers.push((await send('/', { method: 'POST', headers, body })).status);
+    }
+    expect(answers).toEqual([400, 201, 201]);
+  },
+);
