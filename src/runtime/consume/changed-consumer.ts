@@ -1,7 +1,7 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { quoted } from '../../shared/core/quoted.ts';
+import { quoted, quotedConsumer } from '../../shared/core/quoted.ts';
 import { endOfTimeMs, withTimeout } from '../../shared/core/time.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { cursorKeyOf } from '../../shared/fifo/cursor.ts';
@@ -18,10 +18,16 @@ const mostRegistrations = 10_000;
 const mostStreams = 20;
 
 /**
- * Only a worker with the same consumer name runs the messages that a consumer has acked and stored.
- * @returns a check that rejects a subscription whose new consumer name would leave them behind
+ * A worker reads only the keys in its own store, and runs only its own consumer's stored messages.
+ * @returns a check that rejects a subscription whose changed settings would leave those behind
  */
-export function createConsumerCheck({ config, store, system: { clock }, log }: RuntimeContext) {
+export function createConsumerCheck({
+  config,
+  store,
+  resources,
+  system: { clock },
+  log,
+}: RuntimeContext) {
   let shared: { registry: Promise<Registry>; untilMs: number; names: Set<string> } | undefined;
   const registryFor = (name: string) => {
     if (!shared || shared.names.has(name) || clock.monotonicMs() > shared.untilMs) {
@@ -48,28 +54,52 @@ export function createConsumerCheck({ config, store, system: { clock }, log }: R
     return undefined;
   };
 
-  const findLeftWork = async (own: RetryOwner) => {
+  /**
+   * A subscription also runs the work of its consumer's deleted subscriptions.
+   * @returns its kind, and whether the consumer has another subscription that exists
+   */
+  const leftBy = async (former: RetryOwner, registered: Registry['subscriptions']) => {
+    let work = await workOf(former);
+    let isShared = false;
+    for (const { consumer, name } of registered) {
+      if (consumer !== former.consumer || name === former.subscription) continue;
+      if (name !== '' && (await resources.isDeleted(name)))
+        work ??= await workOf({ consumer, subscription: name });
+      else isShared = true;
+    }
+    return { work, isShared };
+  };
+
+  /** @returns why the subscription must not start */
+  const refusalOf = async (own: RetryOwner, usesRedis: boolean) => {
     const { subscriptions } = await registryFor(own.subscription);
+    const { keys } =
+      subscriptions.find((one) => one.consumer === own.consumer && one.name === own.subscription) ??
+      {};
+    if (usesRedis && (keys === 'database' || keys === 'two-tier'))
+      return `the subscription ${own.subscription} last kept its keys in Firestore, and with redis alone they would not be read, so duplicates would run again. Set store: 'two-tier' to keep them, or store: 'redis' to start without them`;
     for (const consumer of formerConsumersOf(subscriptions, own, config.projectId)) {
-      const work = await workOf({ ...own, consumer });
+      const { work, isShared } = await leftBy({ ...own, consumer }, subscriptions);
+      if (!work) continue;
       // If both have work, each must be able to finish its own.
-      if (work) return (await workOf(own)) ? undefined : { consumer, work };
+      if ((await leftBy(own, subscriptions)).work) return undefined;
+      const former = quotedConsumer(consumer);
+      const drop = `, or drop it with: npx pubsub-toolkit consumer remove ${quoted(consumer)} --force`;
+      return `the subscription ${own.subscription} last ran with the consumer ${former}, whose ${work} would never run under ${quotedConsumer(own.consumer)}. Set consumer: ${former} until that work is done${isShared ? '' : drop}`;
     }
     return undefined;
   };
 
   return async ({ name, consumer }: SubscriptionConfig): Promise<void> => {
-    if (!config.registers || !(config.hasDatabase || consumer.mode === 'inbox')) return;
+    if (!config.registers) return;
     const own = { consumer: consumer.name, subscription: shortName(name) };
-    const left = await withTimeout(
-      clock,
-      fifoOptions.storeTimeoutMs.default,
-      'the database',
-      findLeftWork(own),
-    ).catch(logFailure(log, 'warn', 'work of a former consumer not checked', own));
-    if (left)
-      throw invalid(
-        `the subscription ${own.subscription} last ran with the consumer ${JSON.stringify(left.consumer)}, whose ${left.work} would never run under ${JSON.stringify(own.consumer)}. Set consumer: ${JSON.stringify(left.consumer)} until that work is done, or drop it with: npx pubsub-toolkit consumer remove ${quoted(left.consumer)} --force`,
-      );
+    const finding = refusalOf(own, config.isRedisImplied && consumer.mode === 'lease');
+    const { default: timeoutMs } = fifoOptions.storeTimeoutMs;
+    // With its own store of keys, a program may have no database.
+    const level = config.hasDatabase ? 'warn' : 'debug';
+    const refusal = await withTimeout(clock, timeoutMs, 'the database', finding).catch(
+      logFailure(log, level, 'earlier settings of the subscription not checked', own),
+    );
+    if (refusal) throw invalid(refusal);
   };
 }

@@ -1,7 +1,9 @@
-import { expect, test } from 'vitest';
+import { expect, inject, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { onFirestore } from '../../support/databases/database-under-test.ts';
+import { connectedRedis } from '../../support/databases/redis-client.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
 const { connected, connectedAnew, emulator } = connections({ time: manualTime(Date.now()) });
@@ -88,3 +90,34 @@ test('if two consumers of a subscription have work, either may start', async () 
     /would never/,
   );
 });
+
+test('the work of a renamed subscription holds back a change of its successor', async () => {
+  const ptk = await connectedAnew();
+  await leave(ptk, postpone);
+  const start = (consumer: string) =>
+    ptk.subscribe('crm-sync', postpone, { topic: 'crm', consumer });
+  await (await start('crm')).close();
+  await ptk.pubsub.subscription('crm').delete();
+  await expect(start('new')).rejects.toThrow(/stored retries .* consumer remove crm --force$/);
+});
+
+test('the error does not advise removing a consumer that another subscription uses', async () => {
+  const ptk = await connectedAnew();
+  await ptk.subscribe('sibling', () => {}, { consumer: 'crm' });
+  await leave(ptk, postpone);
+  await expect(ptk.subscribe('crm', () => {}, { consumer: 'new' })).rejects.toThrow(/is done$/);
+});
+
+if (onFirestore)
+  test('redis alone is refused for a subscription whose keys are in Firestore', {
+    tags: 'redis',
+  }, async () => {
+    await leave(await connectedAnew(), () => {});
+    const redis = await connectedRedis(inject('redisUrl'));
+    onTestFinished(() => redis.destroy());
+    await expect((await connected({ redis })).subscribe('crm', () => {})).rejects.toThrow(
+      "Set store: 'two-tier' to keep them",
+    );
+    await (await connected({ redis })).subscribe('other', () => {});
+    await (await connected({ redis, store: 'redis' })).subscribe('crm', () => {});
+  });

@@ -95,7 +95,8 @@ test.each(['stream', 'orderingKey'])(
       ),
       marked(control, { key: 'other', [field]: 'c7@example.com' }),
     );
-    await ptk.publish('orders', marked(secret, { key: 'later', delayMs: day, [field]: 'c7' }));
+    const later = { key: 'later', delayMs: day, stream: 'c7', [field]: 'c7' };
+    await ptk.publish('orders', marked(secret, later));
     await erase('--stream', 'c7', '--yes');
     recover();
     await publish({ key: 'new', text: 'a', [field]: 'c7' });

@@ -14,7 +14,7 @@ const unownedIn = async ({ json }: Stage, command: string): Promise<Finding[]> =
  * Sets up a stopped subscription `billing` that left three things in the database: a scheduled
  * retry, a dead letter whose retry was requested, and a stream message that waits for its turn.
  */
-async function stopped(agoMs = 20 * minute) {
+async function stopped(agoMs = 20 * minute, meanwhile?: (stage: Stage) => Promise<unknown>) {
   const stage = await openStage(agoMs);
   const old = await stage.start();
   const subscribed = await old.subscribe(
@@ -22,6 +22,7 @@ async function stopped(agoMs = 20 * minute) {
     ({ key }) => (key === 'dead' ? deadLetter('refused', 'no') : retry({ delayMs: minute })),
     { topic: 'orders' },
   );
+  await meanwhile?.(stage);
   await old.publish('orders', [
     { key: 'waits', text: 'waits' },
     { key: 'dead', text: 'dead' },
@@ -96,8 +97,10 @@ test('a successor that has not taken over overdue work is reported', async () =>
 });
 
 test('the work of a subscription that has another consumer now is reported', async () => {
-  const { stage, ptk } = await stopped();
-  await ptk.subscribe('billing', () => {}, { consumer: 'invoices' });
+  // In a rolling deployment, the former consumer stores its work after the new one has started.
+  const { stage, ptk } = await stopped(20 * minute, async ({ start }) =>
+    (await (await start()).subscribe('billing', () => {}, { consumer: 'invoices' })).pause(),
+  );
   await ptk.settled();
   expect(await unownedIn(stage, 'doctor')).toMatchObject([
     { consumer: 'billing', why: expect.stringContaining('now has the consumer "invoices"') },

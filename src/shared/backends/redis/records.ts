@@ -172,7 +172,7 @@ export const checkEviction = async (client: RedisClient, key: string): Promise<v
 function refuseEviction(reply: string): void {
   if (reply.startsWith('evicts '))
     throw invalid(
-      `Redis has the maxmemory-policy ${reply.slice('evicts '.length)}, so it evicts keys when it is full, and their duplicates would run again. Set maxmemory-policy to noeviction, or use Redis as a cache in front of the database: store: 'two-tier', STORE=two-tier or twoTierRecordStore`,
+      `Redis has the maxmemory-policy ${reply.slice('evicts '.length)}, so it evicts keys when it is full, and their duplicates would run again. Set maxmemory-policy to noeviction. A program that has no keys in Redis yet can instead use it as a cache in front of the database: store: 'two-tier', STORE=two-tier or twoTierRecordStore`,
     );
 }
 
