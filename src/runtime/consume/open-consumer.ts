@@ -201,7 +201,9 @@ async function checkAndPrepare<Transaction>(
     tuning,
   );
   const consumer = { ...config.consumer, dedup };
-  if (known) context.forwarding.subscribed(fullSubscriptionName(name, projectId), known.topic);
+  const keysMs = runsDuplicates(consumer) ? 0 : dedup.ttlSeconds * 1_000;
+  if (known)
+    context.forwarding.subscribed(fullSubscriptionName(name, projectId), known.topic, keysMs);
   const isInStream = ({ attributes }: Message) =>
     consumer.fifo !== undefined && attribute.stream in attributes;
   const plan = decideRetryPlan(context, consumer, transport);

@@ -67,12 +67,15 @@ const deliveredAttributes = new WeakMap<object, string>();
  * purpose, and keeps the toolkit's own out of a new message.
  */
 export interface Forwarding {
-  /** Notes the topic of a subscription, both by their full names. */
-  subscribed(subscription: string, topic: string): void;
+  /** Notes the topic of a subscription, both by their full names, and how long it remembers keys. */
+  subscribed(subscription: string, topic: string, keysMs: number): void;
   /** Runs a handler, and remembers its messages meanwhile. */
   handling(jobs: Jobs, handle: () => unknown): Promise<unknown>;
-  /** Whether the caller is the running handler of the message with this key from this topic. */
-  isHandling(key: string, topic: string): boolean;
+  /**
+   * If the caller is the running handler of the message with this key from this topic, for how long
+   * its subscription drops a copy.
+   */
+  dropsCopyForMs(key: string, topic: string): number | undefined;
   /** Whether a running handler received a message with this stream and this ordering key. */
   isReceivedOrder(message: Outgoing): boolean;
   /**
@@ -112,7 +115,7 @@ export function createForwarding(
   const runningWith = (name: string, value: string | undefined) =>
     [...running].filter(({ attributes }) => attributes[name] === value);
   /** The topic of each subscription, by full names. */
-  const topics = new Map<string, string>();
+  const topics = new Map<string, { readonly topic: string; readonly keysMs: number }>();
 
   /**
    * The received attributes that a draft has copied, possibly with changes; `undefined` if the
@@ -143,11 +146,12 @@ export function createForwarding(
   };
 
   return {
-    subscribed: (subscription: string, topic: string): void => void topics.set(subscription, topic),
-    isHandling: (key: string, topic: string): boolean =>
-      (calling.getStore() ?? []).some(
-        (one) => running.has(one) && one.key === key && topics.get(one.subscription) === topic,
-      ),
+    subscribed: (subscription, topic, keysMs) => void topics.set(subscription, { topic, keysMs }),
+    dropsCopyForMs(key, topic) {
+      const own = calling.getStore()?.find((one) => running.has(one) && one.key === key);
+      const known = own && topics.get(own.subscription);
+      return known?.topic === topic ? known.keysMs : undefined;
+    },
     isReceivedOrder: ({ stream, orderingKey }: Outgoing): boolean =>
       runningWith(attribute.stream, stream).some((one) => one.orderingKey === orderingKey),
 

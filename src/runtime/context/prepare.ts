@@ -76,7 +76,8 @@ export function prepareMessage(
     hasStream: given.stream !== undefined,
     isDelayed: isDelayedHere,
   });
-  if (isDelayedHere && forwarding.isHandling(key, topic))
+  const droppedForMs = isDelayedHere && forwarding.dropsCopyForMs(key, topic);
+  if (droppedForMs && one.delay && delayMsOf(one.delay, system.clock.nowMs()) <= droppedForMs)
     throw malformed(
       'a handler delays its own message under the same key, so the copy would be dropped as a duplicate; return retry({ delayMs }) from the handler, or give the copy another key',
     );
@@ -120,6 +121,9 @@ export function prepareMessage(
     return unordered(`it exceeds the ${messageBytes} bytes that a stream allows`);
   }
 }
+
+const delayMsOf = ({ when, name }: Delay, nowMs: number): number =>
+  dueTimestampOf(when, nowMs, name) - nowMs;
 
 function preparedAsGiven(
   context: Preparing,
