@@ -2,6 +2,7 @@ import type { ConsumerConfig } from '../runtime/consume/layers.ts';
 import { type Delivered, toDelivered } from '../runtime/context/message.ts';
 import { pullOptions } from '../shared/backends/transports/pull.ts';
 import { invalid } from '../shared/core/errors.ts';
+import { tryParseJson } from '../shared/core/json.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';
 import { defaultFingerprintFor, keyRulesOf } from '../shared/dedup/keys/key-rules.ts';
 import type { Reconcile } from '../shared/dedup/run.ts';
@@ -20,7 +21,7 @@ export type AdoptionOptions = {
   readonly key?: ((message: Delivered) => string | undefined) | undefined;
   /**
    * Derives a value that must be equal for messages with the same key. If it differs, the later
-   * message becomes a dead letter.
+   * message becomes a dead letter. Here `json()` rounds an integer that is too large for a `number`.
    * @default a hash of the body, unless the `key` helper brings its own fingerprint
    */
   readonly fingerprint?: ((message: Delivered) => string) | undefined;
@@ -145,8 +146,19 @@ export function adoptionOf({
   if (!key && !fingerprint) return { lease };
   const keys = keyRulesOf({
     key: key && ((message) => key(toDelivered(message))),
-    fingerprint: fingerprint && ((message) => fingerprint(toDelivered(message))),
+    fingerprint: fingerprint && ((message) => fingerprint(withRoundedJson(toDelivered(message)))),
     defaultFingerprint: defaultFingerprintFor(key),
   });
   return { keys, lease };
+}
+
+/** A fingerprint is compared with stored ones, so it sees large integers as `JSON.parse` does. */
+function withRoundedJson(message: Delivered): Delivered {
+  const exact = message.json;
+  const json = () => {
+    const rounded = tryParseJson(message.text());
+    // The exact parser names the fault of an invalid body.
+    return rounded === undefined ? exact() : rounded;
+  };
+  return Object.defineProperties(message, { json: { value: json }, value: { get: json } });
 }

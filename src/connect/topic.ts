@@ -229,5 +229,9 @@ function misfit({ paths, explain }: Invalid, isList: boolean) {
     isList && paths === '$'
       ? '. An array is a list of messages; publish a value that is an array as [value]'
       : '';
-  return malformed(`the value does not fit the schema at ${explain()}${advice}`);
+  const reasons = explain();
+  const bigints = /bigint/i.test(reasons)
+    ? '. Subscribers get an integer as a bigint only if it is too large for a number, so let the schema coerce it, as z.coerce.bigint() does'
+    : '';
+  return malformed(`the value does not fit the schema at ${reasons}${advice}${bigints}`);
 }

@@ -39,6 +39,9 @@ const hidingByPrototype = new WeakMap<object, Hiding>();
 const readsPrivateState =
   /\.#[\p{ID_Continue}$]+(?![\p{ID_Continue}$(])|private_?(field_?)?get|\.get\(this\)/iu;
 
+/** A getter that assigns a private field computes it from the others. */
+const fillsCache = /\.#[\p{ID_Continue}$]+\s*(\?\?|\|\|)?=(?!=)/u;
+
 /**
  * Reads the source of getters, because calling one may have effects: that of a lazy relation
  * queries the database. The last prototype is the `Object.prototype` of some realm.
@@ -49,7 +52,8 @@ function hidingOf(prototype: object): Hiding {
     members.push(...Object.values(Object.getOwnPropertyDescriptors(one)));
   const readsPrivate = (code: unknown) =>
     typeof code === 'function' && readsPrivateState.test(Function.prototype.toString.call(code));
-  if (members.some(({ get }) => readsPrivate(get))) return 'fields';
+  if (members.some(({ get }) => readsPrivate(get) && !fillsCache.test(String(get))))
+    return 'fields';
   return members.some(({ value }) => typeof value !== 'function' || readsPrivate(value))
     ? 'perhaps'
     : 'nothing';

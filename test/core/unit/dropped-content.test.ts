@@ -36,6 +36,11 @@ class Entity {
   get greeting() {
     return this.#greet();
   }
+  #label?: string;
+  get label() {
+    this.#label ??= this.first.toUpperCase();
+    return this.#label;
+  }
   get lazyRelation(): never {
     throw new Error('it queries the database');
   }
