@@ -4,7 +4,7 @@ import type {
   ProgressRow,
   RowPage,
 } from '../../shared/backends/store/inspection.ts';
-import { encodeName } from '../../shared/core/message.ts';
+import { streamIdOf } from '../../shared/core/stream-id.ts';
 import { originOf } from '../../shared/fifo/cursor.ts';
 import { type StreamState, streamState } from '../../shared/fifo/decide-state.ts';
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
@@ -32,9 +32,8 @@ export type StreamRow = Partial<CounterRow> & {
   readonly progress: readonly Progress[];
 };
 
-const idOf = (stream: string): string => encodeName(stream, 'the stream');
 /** The order of the store's lists. */
-const byId = (one: string, other: string): number => (idOf(one) < idOf(other) ? -1 : 1);
+const byId = (one: string, other: string): number => (streamIdOf(one) < streamIdOf(other) ? -1 : 1);
 
 /** Joins a page of counters with each consumer's page of cursors, which begin at the same name. */
 export function mergedStreams(
@@ -47,7 +46,7 @@ export function mergedStreams(
   // Beyond the end of a truncated page, rows would be incomplete.
   const [end] = pages.flatMap(({ next }) => next ?? []).sort(byId);
   const names = [...new Set(pages.flatMap(({ rows }) => rows.map(({ stream }) => stream)))]
-    .filter((name) => end === undefined || idOf(name) <= idOf(end))
+    .filter((name) => end === undefined || streamIdOf(name) <= streamIdOf(end))
     .sort(byId);
   const counterOf = (name: string) => counters.rows.find(({ stream }) => stream === name);
   const rows = names.slice(0, limit).map((stream) => ({
