@@ -12,7 +12,6 @@ import { type BackgroundPass, createBackground } from './background/background.t
 import { createGauges, type ReadGauges } from './background/gauges.ts';
 import { type Tick, tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
-import { createConsumerCheck } from './consume/changed-consumer.ts';
 import type { Controls } from './consume/controls.ts';
 import { type Health, healthOf } from './consume/health.ts';
 import type {
@@ -158,7 +157,6 @@ export function createRuntime<Transaction>(
     commits.written,
   );
   const callers = createCallers(context);
-  const checkConsumer = createConsumerCheck(context);
   const closeCalled = new AbortController();
   const runningHooks = new Set<Promise<unknown>>();
   const inFlight = new Set<Promise<unknown>>();
@@ -348,7 +346,7 @@ export function createRuntime<Transaction>(
     work: workHandlerOf(context, callers.checkWork, runTick),
     subscribe: (subscription, handler) =>
       whileOpen(async () => {
-        await checkConsumer(subscription);
+        if (subscription.check) await subscription.check();
         await platform.pulls(subscription);
         context.dueWork.isRun = true;
         const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
@@ -357,7 +355,7 @@ export function createRuntime<Transaction>(
       }),
     receive: (subscription, handler) =>
       whileOpen(async () => {
-        await checkConsumer(subscription);
+        if (subscription.check) await subscription.check();
         const { running, controls } = await startReceiver(subscription, handler);
         const { listener, event } = running;
         return { ...controls, listener, fetch: listener.fetch, event };

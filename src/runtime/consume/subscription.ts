@@ -54,6 +54,8 @@ export type RetriedFailure = {
 };
 
 export type SubscriptionConfig = InputRules & {
+  /** Runs before anything is created, and may refuse the subscription. */
+  readonly check?: (() => Promise<void>) | undefined;
   readonly name: string;
   /** The topic that the subscription must belong to. */
   readonly topic: string | undefined;
