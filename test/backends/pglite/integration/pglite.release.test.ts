@@ -102,10 +102,18 @@ describe.each<[string, Begin, string[]]>([
         await ptk.publish('orders', { key: 'inside', stream: 'other', text: 'x' }, { transaction });
         await transaction.exec('savepoint mine');
         if (end === 'is aborted') await transaction.exec('select 1 / 0').catch(() => {});
-        expect(await ptk.delays.cancel('call')).toBe('cancelled');
+        expect(await ptk.delays.cancel('call', { transaction: false })).toBe('cancelled');
         if (end !== 'is aborted')
-          await ptk.publish('orders', { key: 'later', id: 'later', delayMs: hourMs, text: 'x' });
-        await ptk.publish('orders', { key: 'outside', stream: 's', text: 'x' });
+          await ptk.publish(
+            'orders',
+            { key: 'later', id: 'later', delayMs: hourMs, text: 'x' },
+            { transaction: false },
+          );
+        await ptk.publish(
+          'orders',
+          { key: 'outside', stream: 's', text: 'x' },
+          { transaction: false },
+        );
         if (end === 'rolls back to a savepoint') await transaction.exec('rollback to mine');
         if (end === 'rolls back') throw declined;
       }).then(
@@ -142,8 +150,8 @@ describe.each<[string, Begin, string[]]>([
     let waiting: Promise<unknown> | undefined;
     await begin(ptk, async (transaction) => {
       await ptk.publish('orders', { key: 'a', stream: 's', text: 'x' }, { transaction });
-      waiting = ptk.publish('orders', { key: 'b', stream: 's', text: 'x' });
-      await ptk.publish('orders', { key: 'other', stream: 't', text: 'x' });
+      waiting = ptk.publish('orders', { key: 'b', stream: 's', text: 'x' }, { transaction: false });
+      await ptk.publish('orders', { key: 'other', stream: 't', text: 'x' }, { transaction: false });
       await ptk.publish('orders', { key: 'c', stream: 's', text: 'x' }, { transaction });
     });
     expect(await waiting).toMatchObject({ sequence: 3 });
