@@ -1,7 +1,7 @@
 import { PubSub } from '@google-cloud/pubsub';
 import type { Emulator } from '../emulator/server.ts';
 import type { Config } from '../runtime/config/config.ts';
-import { createConsumerCheck } from '../runtime/consume/changed-consumer.ts';
+import { checkEarlierSettings } from '../runtime/consume/changed-consumer.ts';
 import { lineLog, terminalLog } from '../runtime/context/log.ts';
 import { otelTracing } from '../runtime/context/otel-tracing.ts';
 import { databasesOf } from '../runtime/local/emulator-databases.ts';
@@ -165,7 +165,7 @@ export async function loadConnect(replace?: OpenParts['replace'], needsFirestore
       firestore,
       environment,
       hooks: options,
-      checkSubscription: createConsumerCheck(runtime),
+      checkSubscription: checkEarlierSettings,
       topicSchedule,
       async close() {
         closing.abort();

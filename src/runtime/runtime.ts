@@ -346,7 +346,7 @@ export function createRuntime<Transaction>(
     work: workHandlerOf(context, callers.checkWork, runTick),
     subscribe: (subscription, handler) =>
       whileOpen(async () => {
-        if (subscription.check) await subscription.check();
+        if (subscription.check) await subscription.check(context, subscription);
         await platform.pulls(subscription);
         context.dueWork.isRun = true;
         const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
@@ -355,7 +355,7 @@ export function createRuntime<Transaction>(
       }),
     receive: (subscription, handler) =>
       whileOpen(async () => {
-        if (subscription.check) await subscription.check();
+        if (subscription.check) await subscription.check(context, subscription);
         const { running, controls } = await startReceiver(subscription, handler);
         const { listener, event } = running;
         return { ...controls, listener, fetch: listener.fetch, event };

@@ -17,17 +17,16 @@ const mostRegistrations = 10_000;
 /** A consumer may have other subscriptions, so the first parked stream need not be of this one. */
 const mostStreams = 20;
 
+const checks = new WeakMap<RuntimeContext, ReturnType<typeof createCheck>>();
+
 /**
  * A worker reads only the keys in its own store, and runs only its own consumer's stored messages.
- * @returns a check that rejects a subscription whose changed settings would leave those behind
+ * @throws INVALID_SETTINGS if the subscription's changed settings would leave those behind
  */
-export function createConsumerCheck({
-  config,
-  store,
-  resources,
-  system: { clock },
-  log,
-}: RuntimeContext) {
+export const checkEarlierSettings = (context: RuntimeContext, subscription: SubscriptionConfig) =>
+  checks.getOrInsertComputed(context, createCheck)(subscription);
+
+function createCheck({ config, store, resources, system: { clock }, log }: RuntimeContext) {
   let shared: { registry: Promise<Registry>; untilMs: number; names: Set<string> } | undefined;
   const registryFor = (name: string) => {
     if (!shared || shared.names.has(name) || clock.monotonicMs() > shared.untilMs) {

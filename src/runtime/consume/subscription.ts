@@ -13,6 +13,7 @@ import type { Membership } from '../../shared/fifo/joining/membership.ts';
 import type { StartSearch } from '../../shared/fifo/parking/search-scope.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { WorkerActivity } from '../../shared/registry/activity.ts';
+import type { RuntimeContext } from '../context/context.ts';
 import type { DeadLetterRoute } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import type { Controls, createControls } from './controls.ts';
@@ -55,7 +56,9 @@ export type RetriedFailure = {
 
 export type SubscriptionConfig = InputRules & {
   /** Runs before anything is created, and may refuse the subscription. */
-  readonly check?: (() => Promise<void>) | undefined;
+  readonly check?:
+    | ((context: RuntimeContext, own: SubscriptionConfig) => Promise<void>)
+    | undefined;
   readonly name: string;
   /** The topic that the subscription must belong to. */
   readonly topic: string | undefined;
