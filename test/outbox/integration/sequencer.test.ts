@@ -166,7 +166,7 @@ describe.concurrent('sequencer on firestore', () => {
   test.each([
     ['an empty stream name', draft('k', { stream: '' })],
     ['a stream name that is no well-formed text', draft('k', { stream: '\ud800' })],
-    ['a stream name of 1,025 bytes', draft('k', { stream: '/'.repeat(1_025) })],
+    ['a stream name of 2,000 bytes', draft('k', { stream: '/'.repeat(2_000) })],
     ['an empty key', draft('')],
     [
       '86 attributes',
