@@ -8,7 +8,7 @@ import {
   positionOf,
 } from '../../shared/core/message.ts';
 import { type Mistake, misspellingsIn } from '../../shared/core/misspelled-attributes.ts';
-import { removedInstructionsOf } from '../../shared/delay/attributes.ts';
+import { isInstruction, removedInstructionsOf } from '../../shared/delay/attributes.ts';
 
 type Attributes = Message['attributes'];
 
@@ -24,12 +24,13 @@ const lacksPosition = (attributes: Attributes): boolean =>
 
 /** Lets the program pass on these attributes, whatever is wrong with them. */
 export function noteReceived(attributes: Attributes): void {
-  const names = [
-    ...Object.keys(attributes).filter(isUnknownAttribute),
-    ...removedInstructionsOf(attributes).map(({ name }) => name),
-    ...(lacksPosition(attributes) ? [attribute.stream] : []),
-  ];
-  for (const name of names) receivedNames.set(name, true);
+  for (const name in attributes)
+    if (
+      name === attribute.stream
+        ? lacksPosition(attributes)
+        : isUnknownAttribute(name) || isInstruction(name)
+    )
+      receivedNames.set(name, true);
 }
 
 /**

@@ -11,10 +11,10 @@ export function isNestedDeeper(text: string, levels: number): boolean {
   if (text.length <= levels) return false;
   let depth = 0;
   for (let at = 0; at < text.length && depth <= levels; at++) {
-    const character = text[at];
-    if (character === '"') at = endOfString(text, at);
-    else if (character === '[' || character === '{') depth++;
-    else if (character === ']' || character === '}') depth--;
+    const code = text.charCodeAt(at);
+    if (code === 0x22 /* " */) at = endOfString(text, at);
+    else if (code === 0x5b /* [ */ || code === 0x7b /* { */) depth++;
+    else if (code === 0x5d /* ] */ || code === 0x7d /* } */) depth--;
   }
   return depth > levels;
 }
@@ -49,8 +49,7 @@ export function parseExactly(text: string): unknown {
   return value === undefined ? parseMarked(text) : value;
 }
 
-const isUnsafe = (value: unknown): boolean =>
-  typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER;
+const isUnsafe = (value: number): boolean => Math.abs(value) > Number.MAX_SAFE_INTEGER;
 
 /**
  * Searches the value, because searching the text costs more, above all for long decimals. It is a
@@ -58,7 +57,19 @@ const isUnsafe = (value: unknown): boolean =>
  */
 function parseIfSafe(text: string): unknown {
   const value: unknown = JSON.parse(text);
-  return someLeaf([value], isUnsafe) ? undefined : value;
+  return mayBeUnsafe(value, 100) ? undefined : value;
+}
+
+const mayBeUnsafe = (value: unknown, levels: number): boolean =>
+  typeof value === 'number' ? isUnsafe(value) : isNode(value) && mayHoldUnsafe(value, levels);
+
+/** Does not search more than `levels` down, so that the stack cannot overflow. */
+function mayHoldUnsafe(node: Record<string, unknown>, levels: number): boolean {
+  if (levels === 0) return true;
+  if (Array.isArray(node)) {
+    for (let at = 0; at < node.length; at++) if (mayBeUnsafe(node[at], levels - 1)) return true;
+  } else for (const name in node) if (mayBeUnsafe(node[name], levels - 1)) return true;
+  return false;
 }
 
 /**
@@ -68,12 +79,15 @@ function parseIfSafe(text: string): unknown {
 function parseMarked(text: string): unknown {
   // No text contains its own hash.
   const mark = hash('sha256', text, 'base64url').slice(0, 16);
-  const root = [JSON.parse(withMarkedIntegers(text, mark))];
-  someLeaf(root, (value, parent, name) => {
-    if (typeof value === 'string' && value.startsWith(mark))
-      Reflect.set(parent, name, BigInt(value.slice(mark.length)));
-    return false;
-  });
+  const root: unknown[] = [JSON.parse(withMarkedIntegers(text, mark))];
+  const nodes: object[] = [root];
+  for (let node = nodes.pop(); node; node = nodes.pop())
+    for (const name of Array.isArray(node) ? node.keys() : Object.keys(node)) {
+      const value: unknown = Reflect.get(node, name);
+      if (isNode(value)) nodes.push(value);
+      else if (typeof value === 'string' && value.startsWith(mark))
+        Reflect.set(node, name, BigInt(value.slice(mark.length)));
+    }
   return root[0];
 }
 
@@ -92,39 +106,8 @@ function withMarkedIntegers(text: string, mark: string): string {
   return pieces.join('') + text.slice(copied);
 }
 
-type LeafTest = (value: unknown, parent: object, name: string | number) => boolean;
-
-/** Whether a value that is no array or object passes the test, at any depth. */
-function someLeaf(root: object, test: LeafTest): boolean {
-  const deferred = [root];
-  for (let node = deferred.pop(); node; node = deferred.pop())
-    if (someBelow(node, test, 100, deferred)) return true;
-  return false;
-}
-
-/** Defers what is more than `levels` below the node, so that the stack cannot overflow. */
-function someBelow(node: object, test: LeafTest, levels: number, deferred: object[]): boolean {
-  if (levels === 0) deferred.push(node);
-  else if (Array.isArray(node))
-    for (let at = 0; at < node.length; at++) {
-      const value: unknown = node[at];
-      if (isNode(value) ? someBelow(value, test, levels - 1, deferred) : test(value, node, at))
-        return true;
-    }
-  else
-    for (const name in node) {
-      const value: unknown = node[name as keyof object];
-      if (
-        isNode(value)
-          ? Object.hasOwn(node, name) && someBelow(value, test, levels - 1, deferred)
-          : test(value, node, name)
-      )
-        return true;
-    }
-  return false;
-}
-
-const isNode = (value: unknown): value is object => typeof value === 'object' && value !== null;
+const isNode = (value: unknown): value is Record<string, unknown> =>
+  typeof value === 'object' && value !== null;
 
 /** A replacer for `JSON.stringify` that writes a bigint as an integer. */
 export const withBigints = (_name: string, value: unknown): unknown =>

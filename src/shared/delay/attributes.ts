@@ -62,9 +62,11 @@ const instructions: readonly string[] = [
   attribute.target,
 ];
 
+export const isInstruction = (name: string): boolean => instructions.includes(name);
+
 export const withoutInstructions = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
-  attributes: filterAttributes(message.attributes, (name) => !instructions.includes(name)),
+  attributes: filterAttributes(message.attributes, (name) => !isInstruction(name)),
 });
 
 /** The instructions that a message loses if it is scheduled without the delay function. */
