@@ -265,7 +265,8 @@ export function poolDriver(
     const commit = (closing: readonly Command[]) => {
       const count = (begun?.count ?? 0) + 1;
       // COMMIT alone would roll an aborted transaction back, and report no error.
-      const ending = [...(closing.length > 0 ? closing : [commitDurably]), 'COMMIT'];
+      const isChecked = closing.length > 0 || owner === 'user';
+      const ending = [...(isChecked ? closing : [commitDurably]), 'COMMIT'];
       const end = async (successor?: Successor) => {
         const rows = await sendAll([...ending, ...(successor?.beginning ?? [])]);
         if (!successor || loss) return;
@@ -353,6 +354,8 @@ export function poolDriver(
           ofThisTurn = undefined;
         };
         const result = await work({ ...session, onIdentity });
+        // Either statement fails in an aborted transaction.
+        if (ofThisTurn) session.closing.push(commitDurably);
         const identity = ofThisTurn ?? (await session.query(identifyTransaction))[0] ?? {};
         committing = { result, identity };
         return result;

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../core/ports.ts';
 import { pause } from '../../../core/time.ts';
 import type { Driver, Row, Statement } from '../connection/driver.ts';
+import { raiseDurability } from '../connection/durability.ts';
 import { prepared, raw, type Sql, sql, statementOf } from '../sql.ts';
 
 /**
@@ -19,9 +20,12 @@ const freshStatistics = 'pg_stat_clear_snapshot()';
  */
 export const identifyingWrites = 2;
 
-/** Run this before COMMIT. The id is null if the transaction has written nothing. */
+/**
+ * Run this before COMMIT, which it makes durable. The id is null if the transaction has written
+ * nothing.
+ */
 export const identifyTransaction: Statement = {
-  text: `SELECT pg_current_xact_id_if_assigned()::text AS transaction_id, ${serverRun} AS server FROM ${freshStatistics}`,
+  text: `SELECT pg_current_xact_id_if_assigned()::text AS transaction_id, ${serverRun} AS server FROM ${freshStatistics} WHERE ${raiseDurability} IS NOT NULL`,
   values: [],
 };
 
