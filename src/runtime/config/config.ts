@@ -303,6 +303,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
     postgres,
     /** Where dedup records are kept. */
     keyStore,
+    hasRedis: Boolean(overrides.redis),
     /** Whether that is Redis only because `connect` was given a client. */
     isRedisImplied: Boolean(overrides.redis) && overrides.store === undefined,
     /** A program that uses a separate key store may have no database. */

@@ -26,7 +26,7 @@ const checks = new WeakMap<RuntimeContext, ReturnType<typeof createCheck>>();
 export const checkEarlierSettings = (context: RuntimeContext, subscription: SubscriptionConfig) =>
   checks.getOrInsertComputed(context, createCheck)(subscription);
 
-function createCheck({ config, store, resources, system: { clock }, log }: RuntimeContext) {
+function createCheck({ config, store, redis, resources, system: { clock }, log }: RuntimeContext) {
   let shared: { registry: Promise<Registry>; untilMs: number; names: Set<string> } | undefined;
   const registryFor = (name: string) => {
     if (!shared || shared.names.has(name) || clock.monotonicMs() > shared.untilMs) {
@@ -89,16 +89,29 @@ function createCheck({ config, store, resources, system: { clock }, log }: Runti
     return undefined;
   };
 
+  /** Redis has the record, because a program with Redis alone may have no database. */
+  const refusalToLeaveRedis = async ({ name, mode }: SubscriptionConfig['consumer']) => {
+    const isRedis = config.keyStore === 'redis' && mode === 'lease';
+    const record = await (await redis()).keyPlace?.(name, isRedis);
+    if (isRedis || !record) return undefined;
+    const cause = mode === 'inbox' ? 'transaction: true' : 'another store';
+    return `the consumer ${quotedConsumer(name)} has kept its keys only in Redis, and with ${cause} they would not be read, so duplicates would run again. Keep the earlier options, or stop its publishers, let its messages finish, and run: redis-cli DEL ${quoted(record)}`;
+  };
+
   return async ({ name, consumer }: SubscriptionConfig): Promise<void> => {
     if (!config.registers) return;
     const own = { consumer: consumer.name, subscription: shortName(name) };
-    const finding = refusalOf(own, config.isRedisImplied && consumer.mode === 'lease');
     const { default: timeoutMs } = fifoOptions.storeTimeoutMs;
+    const refuse = async (finding: Promise<string | undefined>, level: 'warn' | 'debug') => {
+      const refusal = await withTimeout(clock, timeoutMs, 'the store', finding).catch(
+        logFailure(log, level, 'earlier settings of the subscription not checked', own),
+      );
+      if (refusal) throw invalid(refusal);
+    };
+    const usesRedis = config.isRedisImplied && consumer.mode === 'lease';
     // With its own store of keys, a program may have no database.
-    const level = config.hasDatabase ? 'warn' : 'debug';
-    const refusal = await withTimeout(clock, timeoutMs, 'the database', finding).catch(
-      logFailure(log, level, 'earlier settings of the subscription not checked', own),
-    );
-    if (refusal) throw invalid(refusal);
+    await refuse(refusalOf(own, usesRedis), config.hasDatabase ? 'warn' : 'debug');
+    if (config.hasRedis && consumer.mode !== 'off')
+      await refuse(refusalToLeaveRedis(consumer), 'warn');
   };
 }

@@ -121,3 +121,24 @@ if (onFirestore)
     await (await connected({ redis })).subscribe('other', () => {});
     await (await connected({ redis, store: 'redis' })).subscribe('crm', () => {});
   });
+
+test.for([
+  ['another store', { store: 'two-tier' }, {}],
+  ['transaction: true', { store: 'redis' }, { transaction: true }],
+] as const)(
+  'keys that are only in Redis are not left behind by %s',
+  { tags: 'redis' },
+  async ([cause, settings, options]) => {
+    const redis = await connectedRedis(inject('redisUrl'));
+    onTestFinished(() => redis.destroy());
+    await leave(await connectedAnew({ redis, store: 'redis' }), () => {}, 'moved');
+    const ptk = await connected({ redis, ...settings });
+    const start = (consumer: string) => ptk.subscribe('crm', () => {}, { consumer, ...options });
+    const { message } = await start('moved').catch((error) => error);
+    expect(message).toContain(`has kept its keys only in Redis, and with ${cause}`);
+    await (await start('fresh')).close();
+
+    expect(await redis.del(message.split('redis-cli DEL ')[1])).toBe(1);
+    await start('moved');
+  },
+);
