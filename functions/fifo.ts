@@ -41,11 +41,12 @@ function streamRulesOf({
     'dead-letter': 'deadLetter',
     divert: { divert: { publisher, topic: settings.FIFO_LANE_TOPIC } },
   } as const;
+  const { maxAttempts, ...options } = readOptions(fifoOptions, {}, tuning);
   return {
-    options: readOptions(fifoOptions, {}, tuning),
+    options: { ...options, ...(tuning.FIFO_MAX_ATTEMPTS?.trim() && { maxAttempts }) },
     // A route always parks, as `receive` does, so its subscription may have ordering enabled.
     ...(!preset.isRoute && { early: settings.FIFO_EARLY }),
-    onPoison: onPoison[settings.FIFO_ON_POISON],
+    ...(settings.FIFO_ON_POISON && { onPoison: onPoison[settings.FIFO_ON_POISON] }),
     onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
     ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),
     onMissing: settings.FIFO_ON_GAP,

@@ -1,11 +1,13 @@
 import type { Handler, VerdictHandler } from '../shared/core/delivery.ts';
 import { checkedParts, checkHandler } from '../shared/core/guards.ts';
+import { readOptions } from '../shared/core/options.ts';
 import { createKeyLayer, type KeyLayer } from '../shared/dedup/key-layer.ts';
 import type { DedupParts } from '../shared/dedup/key-layer-parts.ts';
+import { dedupOptions } from '../shared/dedup/options.ts';
 import { runLimitOf } from '../shared/dedup/run-limit.ts';
 import { createExecutor } from '../shared/execution/executor.ts';
 import { asPublicLayer } from './public-layer.ts';
-import { keyPlanOf } from './retry-plans.ts';
+import { planOf } from './retry-plans.ts';
 
 /** Lets `createFifo` find the layer behind a handler, where users write `fifo(dedup(handle))`. */
 export const keyLayers = new WeakMap<Handler, KeyLayer>();
@@ -30,7 +32,7 @@ export function createDedup(parts: DedupParts): (handle: Handler) => VerdictHand
   return (handle) => {
     checkHandler('dedup', handle, true);
     const layer = createKeyLayer(parts, createExecutor(parts, handle, { limit }), {
-      plan: keyPlanOf(parts),
+      plan: planOf(parts.retry, readOptions(dedupOptions, parts.options).maxAttempts),
       storeMeter: parts.meter,
     });
     const handler = asPublicLayer(layer.deliver);

@@ -18,7 +18,7 @@ export interface StoringFacts {
 /** The lowest limit that Pub/Sub accepts for a dead-letter policy. */
 const fewestDeliveryAttempts = 5;
 
-const mostDeliveriesOf = ({ known }: Pick<StoringFacts, 'known'>): number =>
+export const mostDeliveriesOf = ({ known }: Pick<StoringFacts, 'known'>): number =>
   known?.facts.maxDeliveryAttempts ?? fewestDeliveryAttempts;
 
 /** Whether a nack may let the dead-letter policy take the message. */

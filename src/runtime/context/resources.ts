@@ -18,9 +18,8 @@ import { fullTopicName } from '../../shared/core/message.ts';
 import { shortName, topicName } from '../../shared/core/names.ts';
 import type { TaskEndpoint } from '../../shared/core/ports.ts';
 import type { SubscriptionMetadata } from '../../shared/core/pubsub-client.ts';
-import { withTimeout } from '../../shared/core/time.ts';
 import type { Config } from '../config/config.ts';
-import { answerMs, createLookUps } from './look-ups.ts';
+import { createLookUps } from './look-ups.ts';
 import type { Ports } from './ports.ts';
 
 /** The settings of a subscription that this account may read. */
@@ -95,8 +94,6 @@ export interface Resources {
   isTopicMissing(name: string): Promise<boolean>;
   /** Whether a topic had a schema when it was looked up. */
   hasSchema(fullName: string): boolean;
-  /** Whether this account is known to lack the permission to publish. It never rejects. */
-  isPublishDenied(fullName: string): Promise<boolean>;
 
   /**
    * Checks a subscription.
@@ -364,17 +361,6 @@ export function createResources(
     async isTopicMissing(given: string): Promise<boolean> {
       const ask = () => broker.getTopic(fullTopicName(given, projectId));
       return (await lookUps.required(`topic ${given}`, ask).catch(() => undefined)) === 'missing';
-    },
-
-    async isPublishDenied(fullName: string): Promise<boolean> {
-      if (!broker.mayPublish) return false;
-      try {
-        const asking = broker.mayPublish(fullName);
-        return !(await withTimeout(system.clock, answerMs, 'the service', asking));
-      } catch (error) {
-        log.debug({ topic: fullName, reason: textOf(error) }, 'permission not checked');
-        return false;
-      }
     },
 
     isDeleted: async (name: string): Promise<boolean> =>

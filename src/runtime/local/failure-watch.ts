@@ -7,8 +7,8 @@ export type HandlerFailure = {
   readonly id: string;
   readonly subscription: string;
   readonly error: unknown;
-  readonly hasLimit: boolean;
-  /** Differs between two attempts if a back-off has passed, or an injected fault has occurred. */
+  readonly isEndless: boolean;
+  /** Differs between two attempts if an injected fault has occurred. */
   readonly circumstances: string;
   readonly atMs: number;
   /** By a clock that no test controls. */
@@ -16,7 +16,7 @@ export type HandlerFailure = {
   readonly log: Log;
 };
 
-/** For failures between which nothing has changed: as many attempts as `retry: {}` allows. */
+/** For failures between which nothing has changed. */
 const maxIdenticalFailures = 10;
 /** A change suggests progress, but may also be a random id in the error's text. */
 const maxFailures = 100;
@@ -56,7 +56,7 @@ export function createFailureWatch() {
       // A run ends before its failure is recorded, so the difference can fall again.
       successes = Math.max(successes, endedRuns - failures);
       const details = `${failure.atMs} ${successes} ${textOf(failure.error)}`;
-      const { id, circumstances, hasLimit, realMs } = failure;
+      const { id, circumstances, isEndless, realMs } = failure;
       const streak = streaks.get(id);
       // A handler that has not failed may be about to write what this message needs.
       const isRepeat =
@@ -66,7 +66,7 @@ export function createFailureWatch() {
       const sinceRealMs = isRepeat ? streak.sinceRealMs : realMs;
       streaks.set(id, { circumstances, count, sinceRealMs, details, identicalCount });
       last = failure;
-      if (isHopeless || hasLimit) return;
+      if (isHopeless || !isEndless) return;
       if (identicalCount < maxIdenticalFailures && count < maxFailures) return;
       endless = { ...failure, count };
       isHopeless = count > patience.failures && realMs - sinceRealMs >= patience.realMs;

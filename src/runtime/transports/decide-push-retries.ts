@@ -9,15 +9,13 @@ export type PushRetryFacts = {
   readonly hasQueue: boolean;
   /** Whether a task has a URL to call. */
   readonly hasEndpoint: boolean;
-  /** Whether the subscription's back-off and attempt limit are known, or replaced by `retry`. */
-  readonly hasPolicy: boolean;
-  /** The topic of the dead-letter policy, if only Pub/Sub could publish a dead letter. */
-  readonly deniedTopic?: string | undefined;
+  /** Whether the subscription could be read, which has a function's URL. */
+  readonly isRead: boolean;
 };
 
 /** @returns what the user must change for retries to be stored; `undefined` if they are stored */
 export function missingForStoredRetries(facts: PushRetryFacts): string | undefined {
-  const { isFunction, hasDatabase, hasTimers, hasQueue, hasEndpoint, hasPolicy } = facts;
+  const { isFunction, hasDatabase, hasTimers, hasQueue, hasEndpoint, isRead } = facts;
   if (!hasDatabase)
     return isFunction
       ? 'set STORE to firestore, two-tier or postgres, and DEDUP_MODE to another value than off'
@@ -26,15 +24,10 @@ export function missingForStoredRetries(facts: PushRetryFacts): string | undefin
     return isFunction
       ? 'set TASK_QUEUES and SUBSCRIPTION (in Terraform, features.stored_retries = true)'
       : "pass queues to connect, or set TASK_QUEUES; or pass cpu: 'always' if the process always has CPU";
-  if (!hasPolicy)
-    return isFunction
-      ? 'grant the function roles/pubsub.viewer on SUBSCRIPTION'
-      : 'grant this account roles/pubsub.viewer on the subscription, or pass the retry option to receive';
-  if (!hasTimers && !hasEndpoint)
-    return isFunction
-      ? 'use a push subscription that no Eventarc trigger manages, and restart the function if its endpoint was set later'
-      : 'pass the endpoint option to receive, or release: { url, account } to connect';
-  if (facts.deniedTopic !== undefined)
-    return `grant ${isFunction ? 'the function' : 'this account'} roles/pubsub.publisher on ${facts.deniedTopic}, and restart the ${isFunction ? 'function' : 'service'}`;
-  return undefined;
+  if (hasTimers || hasEndpoint) return undefined;
+  if (!isFunction)
+    return 'pass the endpoint option to receive, or release: { url, account } to connect';
+  return isRead
+    ? 'use a push subscription that no Eventarc trigger manages, and restart the function if its endpoint was set later'
+    : 'grant the function roles/pubsub.viewer on SUBSCRIPTION';
 }

@@ -19,7 +19,6 @@ import { openSubscriptionConsumer } from '../consume/open-consumer.ts';
 import type { SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
 import type { Wrapper } from '../consume/wrappers.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { deniedTopicOf } from '../context/dead-letters.ts';
 import type { KnownSubscription } from '../context/resources.ts';
 import { missingForStoredRetries } from './decide-push-retries.ts';
 
@@ -52,8 +51,8 @@ export async function openPushDelivery<Transaction>(
     options: { holdMs: 0, ...consumer.fifo.options },
   };
   const { hasQueue } = context.config.wakeUps;
-  const { isFunction, isRoute, hasTicks } = context.config.preset;
-  const facts = {
+  const { isFunction, hasTicks } = context.config.preset;
+  const fix = missingForStoredRetries({
     isFunction,
     hasDatabase:
       consumer.mode === 'off'
@@ -61,15 +60,9 @@ export async function openPushDelivery<Transaction>(
         : context.config.hasDatabase || consumer.mode === 'inbox',
     hasTimers: context.config.platform.cpu === 'always',
     hasQueue,
-    hasEndpoint: parts.hasEndpoint(known),
-    hasPolicy: known !== undefined || consumer.retry !== undefined,
-  };
-  // A route must store delays even while its grant on that topic is still propagating.
-  const policyTopic = consumer.retry || isRoute ? undefined : known?.deadLetterTopic;
-  // The permission costs a request, so it is checked only if nothing else is missing.
-  const fix =
-    missingForStoredRetries(facts) ??
-    missingForStoredRetries({ ...facts, deniedTopic: await deniedTopicOf(context, policyTopic) });
+    hasEndpoint: name !== '' && parts.hasEndpoint(known),
+    isRead: known !== undefined,
+  });
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const schedulingWakeUps: Wrapper = (deliver) => async (message, given) => {
@@ -77,8 +70,6 @@ export async function openPushDelivery<Transaction>(
     const isAvoidable =
       isFailure(verdict) || isRunningDuplicate(verdict) || (config.holdUntil && waitOf(verdict));
     if (fix && isAvoidable) parts.onAvoidableNack(fix);
-    else if (consumer.mode === 'off' && isFailure(verdict))
-      parts.onAvoidableNack('set DEDUP_MODE to another value than off');
     if (
       !hasTicks ||
       !needsCheck(verdict) ||

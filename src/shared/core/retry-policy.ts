@@ -1,15 +1,18 @@
 import { exponentialBackOff } from './back-off.ts';
 import type { Verdict } from './delivery.ts';
 
-export type RetryPolicy = {
+export type BackOff = { readonly minMs: number; readonly maxMs: number };
+
+export type RetryPolicy = BackOff & {
   /** The maximum number of attempts, including the first. 0 means unlimited. */
   readonly attempts: number;
-  readonly minMs: number;
-  readonly maxMs: number;
 };
 
-/** Used when a message without a retry policy needs a back-off. */
-export const defaultBackOff: RetryPolicy = { attempts: 0, minMs: 1_000, maxMs: 600_000 };
+/** Its attempts last about twelve hours. */
+export const defaultRetry: RetryPolicy = { attempts: 25, minMs: 1_000, maxMs: 3_600_000 };
+
+/** For a wait that is not the back-off of a retry policy. */
+export const defaultBackOff: BackOff = { minMs: 1_000, maxMs: 600_000 };
 
 const jitter = 1.25;
 
@@ -18,11 +21,7 @@ const jitter = 1.25;
  * policy's limits.
  * @param random from 0 to 1
  */
-export function backOffAfter(
-  { minMs, maxMs }: RetryPolicy,
-  failures: number,
-  random: number,
-): number {
+export function backOffAfter({ minMs, maxMs }: BackOff, failures: number, random: number): number {
   // A policy that starts at 0 still grows.
   // Protection: the back-off doubles.
   const doubledMs = failures === 1 ? minMs : exponentialBackOff(failures - 1, Math.max(minMs, 1));

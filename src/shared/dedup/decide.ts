@@ -122,7 +122,9 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
   if (record.state === 'done')
     return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   const staysGivenUp = claim.staysGivenUp && isGivenUp && record.attempts > 0;
-  if (staysGivenUp || hasUsedAttempts(claim, record.attempts)) return { kind: 'exhausted', record };
+  // A retry that is scheduled still runs after the limit has been lowered.
+  const isExhausted = hasUsedAttempts(claim, record.attempts) && (isGivenUp || !record.retrying);
+  if (staysGivenUp || isExhausted) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
 

@@ -23,7 +23,7 @@ export const dedupOptions = {
     max: 1_000,
     env: 'DEDUP_MAX_ATTEMPTS',
     about:
-      'The number of failed attempts after which a message is dead-lettered. 0 leaves the limit to the subscription.',
+      'The number of failed attempts after which a message is dead-lettered. With 0, a function allows 25 attempts, and a low-level layer any number. The variable also limits streams, unless `FIFO_MAX_ATTEMPTS` does.',
   },
   maxRunMs: {
     // A pull can extend a delivery for a day. With a limit of an hour, a handler that outlives its

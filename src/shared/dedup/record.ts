@@ -1,6 +1,6 @@
 import { errorCodeOf, errorCodes, type Failure } from '../core/errors.ts';
 import type { SequenceRef } from '../core/message.ts';
-import type { PayloadRef, Stored } from '../core/ports.ts';
+import type { Stored } from '../core/ports.ts';
 import type { Wait } from '../core/wait.ts';
 import { decodedPhase } from '../execution/decide.ts';
 import type { Phased } from '../execution/job.ts';
@@ -92,15 +92,8 @@ export type Retrying = {
    * dropped it.
    */
   readonly untilAtMs: number;
-  /**
-   * The short name of the subscription that can run it on request: from a stored retry, or else
-   * from `copy`.
-   */
+  /** The short name of the subscription that can run it on request, if it has stored it. */
   readonly subscription?: string;
-  /** A copy of a message that waits in Pub/Sub's back-off. */
-  readonly copy?: PayloadRef;
-  /** Its next delivery makes it a dead letter. */
-  readonly isExhausted?: true;
 };
 
 /**

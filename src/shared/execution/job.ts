@@ -1,3 +1,4 @@
+import type { DeadLetter } from '../core/dead-letter.ts';
 import type { DeliveryContext, Verdict } from '../core/delivery.ts';
 import type { Failure } from '../core/errors.ts';
 import type { Lease, Leased } from '../core/lease.ts';
@@ -86,6 +87,8 @@ export type Outcome = {
   readonly hasUnknownEffects?: boolean;
   /** The next delivery makes the message a dead letter, without running it. */
   readonly isGivenUp?: boolean;
+  /** Why the message of a stream cannot be read, in case it becomes a dead letter. */
+  readonly unreadable?: DeadLetter;
   /** The result of a whole batch, which says nothing about this message. */
   readonly needsSplit?: boolean;
 };

@@ -5,6 +5,7 @@
 
 import { keyLayers } from '../../../src/low-level/dedup.ts';
 import { asPublicLayer } from '../../../src/low-level/public-layer.ts';
+import { planOf as lowLevelPlanOf } from '../../../src/low-level/retry-plans.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { decideRetryPlan } from '../../../src/runtime/consume/decide-retry-plan.ts';
 import { safeSubscription } from '../../../src/shared/backends/google/safe-resources.ts';
@@ -32,6 +33,7 @@ import {
  */
 export type ConnectFifoParts = RuntimeFifoParts & Pick<FifoParts, 'retry'>;
 
+const unlimited = lowLevelPlanOf(undefined, 0);
 const config = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' });
 const known = {
   facts: factsOf(safeSubscription('subscriber').fields),
@@ -59,7 +61,7 @@ export function connectFifo(parts: ConnectFifoParts) {
   const withRun = createFifoHandler(parts);
   return (handle: Handler) => {
     const keys =
-      keyLayers.get(handle) ?? withoutDedup(parts.consumer, createExecutor(parts, handle));
+      keyLayers.get(handle) ?? withoutDedup(parts, createExecutor(parts, handle), unlimited);
     return asPublicLayer(withRun(runWithoutTransaction, keys, planOf(parts, keys)));
   };
 }

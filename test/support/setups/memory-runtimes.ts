@@ -225,7 +225,6 @@ export function virtualService({
       broker: {
         publisher: { publish },
         getTopic: (name: string) => lookUp(name, () => ({})),
-        mayPublish: async (topic: string) => !state.isDenied && !state.deniedTopics.includes(topic),
         createSubscription,
         subscription,
         pull,

@@ -5,7 +5,7 @@
 
 import type { Firestore } from '@google-cloud/firestore';
 import { asPublicLayer } from '../../../src/low-level/public-layer.ts';
-import { keyPlanOf } from '../../../src/low-level/retry-plans.ts';
+import { planOf } from '../../../src/low-level/retry-plans.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { firestoreBatchTransactions } from '../../../src/shared/backends/firestore/transactions.ts';
 import type { Context, Handler } from '../../../src/shared/core/delivery.ts';
@@ -48,7 +48,7 @@ export function transactionalKeys<Transaction>(
   const executor = createExecutor(parts, handle, { limit, send });
   return createKeyLayer({ ...parts, store: parts.records }, executor, {
     strategy: strategyOf(createTransactionalRun(parts, executor, parts.batchTransactions)),
-    plan: keyPlanOf(parts),
+    plan: planOf(parts.retry, parts.options?.maxAttempts ?? 0),
   });
 }
 

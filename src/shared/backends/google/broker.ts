@@ -4,7 +4,7 @@ import type { PulledSubscription, ReadSubscription } from '../../core/pubsub-cli
 import { forEmulator, keepalive, untilConnected, withoutChannelz } from './grpc.ts';
 import { publisherOver } from './pubsub.ts';
 import { publisherClientOf } from './pubsub-internals.ts';
-import { restHasPermission, restPublisher, restSubscription } from './pubsub-rest.ts';
+import { restPublisher, restSubscription } from './pubsub-rest.ts';
 import { createPullConnections } from './pull-connections.ts';
 import type { Rest } from './rest.ts';
 import { pushConfigOf, type SubscriptionSettings } from './safe-resources.ts';
@@ -41,8 +41,6 @@ export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
   createTopic(name: string): Promise<unknown>;
-  /** Whether this account may publish to a topic, given by its full name. Asking needs no role. */
-  mayPublish?(topic: string): Promise<boolean>;
   /** Newest first. Without it no message is checked against a schema before it is published. */
   schemaRevisions?(schema: string): Promise<readonly SchemaRevision[]>;
   subscription(name: string): ReadSubscription;
@@ -131,13 +129,6 @@ export function pubsubBroker({
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
     createTopic: async (name) => (await client()).createTopic(name),
-    async mayPublish(topic) {
-      const permission = 'pubsub.topics.publish';
-      if (lookUpRest && !/[%+]/.test(topic))
-        return restHasPermission(lookUpRest, topic, permission);
-      const [held] = await (await client()).topic(topic).iam.testPermissions([permission]);
-      return held[permission] === true;
-    },
     async schemaRevisions(name) {
       const schemas = await (await client()).getSchemaClient();
       const [revisions] = await schemas.listSchemaRevisions({ name, view: 'FULL' });

@@ -65,19 +65,6 @@ export const restSubscription = (rest: Rest, name: string): ReadSubscription => 
   },
 });
 
-/** Whether the caller has a permission on a topic or subscription. */
-export async function restHasPermission(
-  rest: Rest,
-  resource: string,
-  permission: string,
-): Promise<boolean> {
-  const { permissions = [] } = await rest<{ permissions?: string[] }>({
-    path: `${resource}:testIamPermissions`,
-    body: { permissions: [permission] },
-  });
-  return permissions.includes(permission);
-}
-
 /** Converts REST durations such as `1.5s` to the client's `{ seconds }` format. */
 const withDurations = (fields: object): object =>
   Object.fromEntries(

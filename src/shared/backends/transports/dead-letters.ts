@@ -15,15 +15,11 @@ import { maxMessageBytes, messageLimits, sizeOf } from '../../core/message-limit
 import { guardedLog } from '../../core/observers.ts';
 import type { DeadLetters, Log, Publisher } from '../../core/ports.ts';
 
-/**
- * @param markOf the value of `ptk-dead-record`, for a message that is also stored
- * @param policyAttributes added only if there is room for all of them
- */
+/** @param markOf the value of `ptk-dead-record`, for a message that is also stored */
 export function deadLetterCopies(
   publisher: Publisher,
   topic: string,
   markOf?: (message: Message) => string | undefined,
-  policyAttributes?: Message['attributes'],
 ): DeadLetters {
   const publish = async (
     message: Message,
@@ -55,9 +51,7 @@ export function deadLetterCopies(
       (name) => name !== deadRecord && name !== attribute.deadId,
     );
     const marked = { ...own, ...Object.fromEntries(optional) };
-    const all = { ...marked, ...policyAttributes };
-    const hasRoom = cut === '' && Object.keys(all).length <= messageLimits.attributes;
-    const attributes = withinSize(message, fitting(hasRoom ? all : marked));
+    const attributes = withinSize(message, fitting(marked));
     await publisher.publish(topic, [{ ...letter, attributes }]);
   };
   return {

@@ -7,11 +7,10 @@ import {
   hash,
   type Message,
 } from '../../core/message.ts';
-import { asDelivered, parseDeadLetter } from '../redrive/parse.ts';
+import { asDelivered, deadLetterPolicyAttributes, parseDeadLetter } from '../redrive/parse.ts';
 import { restoreMessage } from '../redrive/restore.ts';
 import type { DeadLetterMessage } from '../redrive/subscription.ts';
 import type { Loaded } from './messages.ts';
-import { isForwardedByPubSub } from './policy-attributes.ts';
 import type { DeadLetterRecord } from './store.ts';
 
 /** Maps between stored dead letters and their copies on a dead-letter topic. */
@@ -22,6 +21,13 @@ import type { DeadLetterRecord } from './store.ts';
  */
 export const copyMarkOf = (id: string, source: string): string =>
   `${id} ${hash(source).slice(0, 8)}`;
+
+/** Up to 0.7.0 the toolkit also wrote Pub/Sub's attributes, and marked them (**wire**). */
+function isForwardedByPubSub(attributes: Message['attributes']): boolean {
+  const { attempts, subscription, publishTime } = deadLetterPolicyAttributes;
+  const mark = `${attributes[subscription]} ${attributes[publishTime] ?? ''}`;
+  return attempts in attributes && attributes['ptk-dead-policy'] !== mark;
+}
 
 /** The id of the stored dead letter that a topic message is marked as a copy of, if any. */
 export function recordIdOfCopy(attributes: Message['attributes']): string | undefined {

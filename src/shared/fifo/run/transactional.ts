@@ -22,6 +22,7 @@ import {
 import { claimedBy, isNumberedOnce, type KeyRules, validWorkOf } from '../../dedup/identity.ts';
 import type { KeyLayer } from '../../dedup/key-layer.ts';
 import { dedupOptions } from '../../dedup/options.ts';
+import { retryingAfter } from '../../dedup/retrying.ts';
 import {
   createClaimRequests,
   dedupIdOf,
@@ -32,10 +33,10 @@ import { createSenderKeys } from '../../dedup/senders.ts';
 import { reportShadowed, shadowKeyOf } from '../../dedup/shadow.ts';
 import { driveTransaction, rollback, type Transact } from '../../dedup/transaction-driver.ts';
 import type { LockRecords, PendingWrite } from '../../dedup/transactions.ts';
-import { nextAttemptOf } from '../../dedup/unsuccessful-runs.ts';
 import { type Refusal, verdictOfRefusal } from '../../dedup/verdicts.ts';
 import type { Permit } from '../../execution/admission.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
+import { keepingPlace } from '../../execution/decide-retry.ts';
 import type { Job, Outcome } from '../../execution/job.ts';
 import type { RetryPlan } from '../../execution/retry-plan.ts';
 import { cursorKeyOf } from '../cursor.ts';
@@ -152,13 +153,11 @@ export function createTransactionalFifo<Transaction>(
       holds: [turn.hold],
       hasOneAttempt: turn.hasOneAttempt,
     };
-    stepRun.record = async ({ kind, verdict, thrown }) => {
+    stepRun.record = async (outcome) => {
+      const { kind, verdict, thrown } = keepingPlace(outcome);
       if (!claimed || kind === 'deferred') return;
-      const retrying = await nextAttemptOf(parts, delivery, {
-        verdict,
-        attempt: context.attempt ?? 1,
-        hasFailed: true,
-      });
+      const end = { verdict, attempt: context.attempt ?? 1, hasFailed: true };
+      const retrying = retryingAfter(claim, context, end, system.clock.nowMs());
       const released = releasedRecord(
         claimed,
         { failure: thrown?.failure, retrying },

@@ -1,3 +1,4 @@
+import { planOf } from '../../../../src/low-level/retry-plans.ts';
 import { createControls } from '../../../../src/runtime/consume/controls.ts';
 import {
   type PullParts,
@@ -36,8 +37,9 @@ export function sharedPull(sink: Handler, { perSecond, ordering = false, ...give
     { name: 's', consumer: { name: 's' }, perSecond },
   );
   const guarded = withoutDedup(
-    's',
+    { consumer: 's', system, log: silentLog },
     createExecutor({ consumer: 's', system, log: silentLog }, sink, { admission: made.admission }),
+    planOf(undefined, 0),
   ).deliver;
   const pull = startSharedPull(
     {
