@@ -1,5 +1,6 @@
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
+import { exceptions } from './checks/exceptions.ts';
 import { protections } from './planting/protections.ts';
 import {
   findPlantedBugs,
@@ -158,6 +159,7 @@ async function proof({
   };
   const tests = new Map<string, Tested>();
   const situations = new Map<string, Tested>();
+  const applied = new Map(Object.keys(exceptions).map((name) => [name, { runs: 0, times: 0 }]));
   const untilMs = performance.now() + (minutes ?? 0) * 60_000;
   function* jobs(): Generator<Job> {
     // A timed search starts at a seed taken from the clock, so that each search tries new seeds.
@@ -199,6 +201,7 @@ async function proof({
       add(tests, done.tests);
       add(situations, done.situations);
     }
+    add(applied, done.exceptions);
     report(done.broken, job.isMixed);
   });
   if (minutes === undefined && !isMixed) {
@@ -216,6 +219,7 @@ async function proof({
   for (const label of failingRuns) console.log(`npm run simulate -- --seed ${label} tells why`);
   print('    runs            times  situation', situations);
   print('    runs  put to the test  promise', tests);
+  print('    runs          excused  exception', applied);
   sum.promises = [...tests.values()].reduce((all, { times }) => all + times, 0);
   console.log(JSON.stringify({ simulate: sum }));
   return sum.broken > 0 || sum.found < sum.planted ? 1 : 0;

@@ -1,3 +1,4 @@
+import { type ExceptionName, withExceptionCounts } from './checks/exceptions.ts';
 import type { Checked, SimulatedPromise } from './checks/guarantee.ts';
 import type { Machine } from './engine/machine.ts';
 import { EndlessRun, endsRow } from './engine/step-limit.ts';
@@ -38,7 +39,7 @@ import { promises as servicesPromises } from './scenarios/services/guarantees.ts
 import { planOf as servicesPlanOf } from './scenarios/services/plan.ts';
 import { simulate as simulateServices } from './scenarios/services/run.ts';
 import {
-  exemptionCounts,
+  rareSituations,
   situations as servicesSituations,
 } from './scenarios/services/situations.ts';
 import { promises as teamsPromises } from './scenarios/teams/guarantees.ts';
@@ -51,7 +52,11 @@ export type Report = {
   readonly messages: number;
   readonly kills: number;
   readonly faults: number;
-  readonly checks: readonly (Checked & { readonly row: string })[];
+  readonly checks: readonly (Checked & {
+    readonly row: string;
+    /** How many violations each exception has excused. */
+    readonly applied?: Readonly<Partial<Record<ExceptionName, number>>>;
+  })[];
   /** How often each situation occurred. */
   readonly situations: Readonly<Record<string, number>>;
   readonly story: readonly string[];
@@ -109,7 +114,11 @@ function scenario<
         messages: outcome.accepted.size,
         kills: outcome.machines.filter((machine) => !machine.isAlive()).length,
         faults: outcome.misfortunes.length + plan.disasters.length,
-        checks: parts.promises.map(({ row, check }) => ({ row, ...check(outcome) })),
+        // Checks cache their results by outcome, so each repeat gets a copy.
+        checks: parts.promises.map(({ row, check }) => ({
+          row,
+          ...withExceptionCounts(() => check({ ...outcome })),
+        })),
         situations: Object.fromEntries(
           Object.entries(parts.situations ?? {}).map(([name, count]) => [name, count(outcome)]),
         ),
@@ -182,7 +191,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     planOf: servicesPlanOf,
     simulate: simulateServices,
     promises: servicesPromises,
-    situations: { ...servicesSituations, ...exemptionCounts },
+    situations: { ...servicesSituations, ...rareSituations },
     lists: ['items', 'disasters'],
     leastPlaces: 3,
   }),

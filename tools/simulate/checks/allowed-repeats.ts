@@ -1,5 +1,6 @@
 import type { Machine } from '../engine/machine.ts';
 import { startMs } from '../scenarios/basic/plan.ts';
+import { excused } from './exceptions.ts';
 
 type Effect = { readonly beganAtMs: number; readonly atMs: number; readonly machine: Machine };
 type Disasters = readonly {
@@ -26,7 +27,11 @@ export function mayRepeat(
   const awayMs = outageMs(disasters, beganAtMs, untilMs);
   // A lease is renewed when a third of it is over. A freeze before the effect may have used up the
   // rest.
-  return isStopped(atMs) || awayMs >= (leaseMs * 2) / 3 || (awayMs > 0 && isStopped(beganAtMs));
+  return (
+    excused('stopBeforeRecord', isStopped(atMs)) ||
+    excused('outageEndsLease', awayMs >= (leaseMs * 2) / 3) ||
+    excused('freezeAndOutage', awayMs > 0 && isStopped(beganAtMs))
+  );
 }
 
 /** The total duration of the outages that overlap a time span. */

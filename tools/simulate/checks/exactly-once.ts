@@ -4,6 +4,7 @@ import { isCalm, type TroubledPlan } from '../engine/fault-plan.ts';
 import type { Machine } from '../engine/machine.ts';
 import { startMs } from '../scenarios/basic/plan.ts';
 import { mayRepeat } from './allowed-repeats.ts';
+import { excused } from './exceptions.ts';
 import { each, pairsOf, type SimulatedPromise } from './guarantee.ts';
 
 /** A message in one subscription. */
@@ -75,7 +76,10 @@ export const oncePromises: readonly SimulatedPromise<Outcome>[] = [
         const [repeated] =
           pairsOf(same).find(
             ([before]) =>
-              isCalm(plan) || !(mayRepeat(before, plan) || isCutOffByClose(before, closes)),
+              isCalm(plan) ||
+              !(
+                mayRepeat(before, plan) || excused('closeTimesOut', isCutOffByClose(before, closes))
+              ),
           ) ?? [];
         return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
       }),

@@ -9,6 +9,7 @@ const nothing = {
   faults: 0,
   tests: {},
   situations: {},
+  exceptions: {},
   story: [],
 };
 

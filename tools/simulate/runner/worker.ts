@@ -40,6 +40,8 @@ export type Done = {
   readonly tests: Readonly<Record<string, Tested>>;
   /** The same counts for each situation that a scenario is meant to produce. */
   readonly situations: Readonly<Record<string, Tested>>;
+  /** The same counts for each exception that has excused a violation. */
+  readonly exceptions: Readonly<Record<string, Tested>>;
   readonly broken: readonly Broken[];
   readonly story: readonly string[];
 };
@@ -56,6 +58,7 @@ const { scenarioOf } = await import('../scenarios.ts');
 const done = { seeds: 0, messages: 0, kills: 0, faults: 0 };
 const tests: Record<string, Tested> = {};
 const situations: Record<string, Tested> = {};
+const exceptions: Record<string, Tested> = {};
 const broken: Broken[] = [];
 let story: readonly string[] = [];
 const count = (counts: Record<string, Tested>, name: string, more: number) => {
@@ -75,6 +78,13 @@ for (const [index, seed] of seeds.entries()) {
     for (const what of found.broken) broken.push({ seed, row: found.row, what, removed });
   }
   for (const [name, times] of Object.entries(report.situations)) count(situations, name, times);
+  const applied = report.checks.flatMap(({ applied = {} }) => Object.entries(applied));
+  for (const [name, all] of Map.groupBy(applied, ([name]) => name))
+    count(
+      exceptions,
+      name,
+      all.reduce((sum, [, times]) => sum + times, 0),
+    );
   ({ story } = report);
 }
 parentPort?.postMessage({ running: undefined } satisfies Progress);
@@ -82,4 +92,4 @@ const [first] = broken;
 // To minimize an endless run would take hundreds of runs up to the limit.
 if (tells && first && first.row !== endsRow)
   story = await scenarioOf(first.seed).shortestStory(first.seed, first.row, release);
-parentPort?.postMessage({ ...done, tests, situations, broken, story } satisfies Done);
+parentPort?.postMessage({ ...done, tests, situations, exceptions, broken, story } satisfies Done);

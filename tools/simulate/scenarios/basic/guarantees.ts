@@ -1,4 +1,5 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
 import { lateMs } from '../../engine/machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
@@ -60,9 +61,9 @@ function attemptsBy(
   });
   return (
     runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length +
-    stops.length +
-    outages.length +
-    cutOff.length
+    excused('claimOfStoppedProcess', stops.length) +
+    excused('claimInOutage', outages.length) +
+    excused('claimOfCutOffProcess', cutOff.length)
   );
 }
 
@@ -108,14 +109,18 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           const before = runs[index];
           return before && !mayRepeat(before, plan);
         });
-        const forgotten = plan.setup.store === 'redis' ? failovers.length : 0;
+        const forgotten = excused(
+          'redisLosesRecord',
+          plan.setup.store === 'redis' ? failovers.length : 0,
+        );
         return unexcused.length > forgotten
           ? [`${unexcused[0]?.key} was billed ${runs.length} times`]
           : [];
       });
       // In a transaction the handler's code may run more than once.
       const again =
-        plan.setup.transaction || (plan.setup.store === 'redis' && failovers.length > 0)
+        plan.setup.transaction ||
+        excused('redisLosesRecord', plan.setup.store === 'redis' && failovers.length > 0)
           ? []
           : begunAgain;
       return {
@@ -150,7 +155,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const moved = new Map(
         moves.map(({ key, answer, toMs }) => [
           key,
-          answer === 'rescheduled' && !delayedAnew.includes(key)
+          answer === 'rescheduled' && !excused('rescheduleOfCopy', delayedAnew.includes(key))
             ? toMs
             : Math.min(toMs, accepted.get(key)?.dueMs ?? 0),
         ]),
@@ -177,7 +182,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           kind === 'cancel' &&
           answer === 'cancelled' &&
           ended.has(key) &&
-          !outcome.delayedAnew.includes(key)
+          !excused('cancelOfCopy', outcome.delayedAnew.includes(key))
         )
           return [`${key} was billed, and its cancelling was confirmed`];
         return answer === 'tooLate' && !ended.has(key)
@@ -196,12 +201,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const broken: string[] = [];
       for (const runs of streams.values()) {
         let highest = 0;
-        for (const run of runs.filter((one) => !wasForced(one, outcome))) {
+        for (const run of runs.filter((one) => !excused('forcedRun', wasForced(one, outcome)))) {
           // A repeated message may run out of order. So may a dead letter from an uncommitted
           // group, if a redrive has given it new attempts.
           const isRepeated =
             runs.find((one) => one.key === run.key) !== run ||
-            (plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key));
+            excused(
+              'redrivenFromGroup',
+              plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key),
+            );
           if (run.seq < highest && !isRepeated)
             broken.push(
               `${run.key}, number ${run.seq} of ${run.stream}, was billed after number ${highest}`,
@@ -213,7 +221,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         if (bill.stream !== undefined && !books.get(bookOf(bill))?.includes(bill.seq))
           broken.push(`${bill.key}, number ${bill.seq}, is missing in the book of ${bill.stream}`);
       // An operator who moves a stream back to before a dead letter lets that message run late.
-      const revived = bills.filter((bill) => wasRevived(bill, outcome));
+      const revived = bills.filter((bill) =>
+        excused('resetBeforeDeadLetter', wasRevived(bill, outcome)),
+      );
       const inOrder = (book: string, seq: number) =>
         !revived.some((bill) => bookOf(bill) === book && bill.seq === seq);
       for (const [stream, numbers] of books)
@@ -246,10 +256,15 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       // While other handlers share its process, a message can use its last attempt only at the
       // fourth crash.
       const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
-      const most = crashes * (1 + (setup.store === 'redis' ? failovers.length : 0));
+      const most =
+        crashes *
+        (1 + excused('redisLosesAttempts', setup.store === 'redis' ? failovers.length : 0));
       // A crash within a group of messages that commit together counts for the group's first
       // message.
-      const uncounted = deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1;
+      const uncounted = excused(
+        'crashInGroup',
+        deadly[0]?.stream === undefined ? 0 : setup.commitEvery - 1,
+      );
       return each(
         byMessage(deadly),
         ({ 0: run, length }) =>
@@ -281,7 +296,10 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const isRestartedFence = (fence: number) =>
         setup.store === 'redis' && failovers.length > 0 && fence >= (startMs - minute) * 1_000;
       const fenced = byMessage(
-        runs.filter((run, index) => run.fence !== undefined && !isOfTakenClaim(run, index)),
+        runs.filter(
+          (run, index) =>
+            run.fence !== undefined && !excused('fenceOfTakenClaim', isOfTakenClaim(run, index)),
+        ),
       );
       const pairs = fenced.flatMap((same) =>
         same.slice(1).map((run, index) => {
@@ -299,8 +317,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         pairs,
         ({ key, fence = 0, before, isRepeated }) =>
           fence <= before &&
-          !isRepeated &&
-          !isRestartedFence(fence) &&
+          !excused('fenceOfRepeatedTransaction', isRepeated) &&
+          !excused('fenceFromClock', isRestartedFence(fence)) &&
           `${key} ran with the fence ${fence} after ${before}`,
       );
     },

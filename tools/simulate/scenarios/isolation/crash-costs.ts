@@ -1,4 +1,5 @@
 import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import {
   hadDelivery,
@@ -95,26 +96,31 @@ function followsSuspect(outcome: Outcome, all: readonly Recovery[], own: Recover
 }
 
 export function checkCrashCosts(outcome: Outcome): Checked {
-  const excused = [
+  const busy = [
     // A later kill may hit the worker that has taken the message over, and has its own cost.
     ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
     ...withoutWorker(outcome),
-    ...occupiedBy(outcome, outcome.calls, retrySlotsOf(slotsOf(outcome.plan.setup))),
+    ...excused(
+      'crashWithoutSlot',
+      occupiedBy(outcome, outcome.calls, retrySlotsOf(slotsOf(outcome.plan.setup))),
+    ),
   ];
   const all = recoveriesOf(outcome);
   const recoveries = all.filter(
     (one) =>
-      !hadPredecessor(outcome, one) &&
-      !meetsOutage(outcome, one) &&
-      !followsSuspect(outcome, all, one),
+      !excused('crashBehindPredecessor', hadPredecessor(outcome, one)) &&
+      !excused('waitInOutage', meetsOutage(outcome, one)) &&
+      !excused('crashBehindSuspect', followsSuspect(outcome, all, one)),
   );
   return each(recoveries, (recovery) => {
     const { item, crashes, fromMs, untilMs } = recovery;
     const lastKill = killsOf(outcome).findLast(({ atMs }) => atMs < untilMs);
     const sinceLastKill = { fromMs: lastKill?.atMs ?? fromMs, untilMs };
     return (
-      uncoveredMs(sinceLastKill, [...excused, ...untilRedelivered(outcome, item)]) >
-        beyondLeaseMs &&
+      uncoveredMs(sinceLastKill, [
+        ...busy,
+        ...excused('redeliveryBackOff', untilRedelivered(outcome, item)),
+      ]) > beyondLeaseMs &&
       `crash ${crashes} of ${item.id}, at ${fromMs} ms, cost it ${untilMs - fromMs} ms`
     );
   });

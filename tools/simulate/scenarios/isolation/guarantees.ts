@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import {
   type Checked,
   each,
@@ -20,7 +21,13 @@ function checkRetryOfStream(outcome: Outcome): Checked {
   const failed = items.filter(({ behaviour }) => behaviour === 'failsOnce' && slotsOf(setup) > 2);
   return each(
     // A stream waits for the database.
-    failed.filter(({ atMs }) => !meetsOutage(outcome, { fromMs: atMs, untilMs: troubledMs })),
+    failed.filter(
+      ({ atMs }) =>
+        !excused(
+          'streamRetryInOutage',
+          meetsOutage(outcome, { fromMs: atMs, untilMs: troubledMs }),
+        ),
+    ),
     (item) => {
       const runs = runsOf(outcome, item);
       const retry = runs[runs.findIndex(({ result }) => result === 'failed') + 1];
@@ -36,7 +43,11 @@ function checkRetryOfStream(outcome: Outcome): Checked {
 function mayRepeat(outcome: Outcome, [first, next]: readonly [Run, Run]): boolean {
   const { withoutDatabase } = outcome.plan.setup;
   const isUnguarded = [first, next].some(({ call }) => meetsOutage(outcome, spanOf(outcome, call)));
-  return !first.call.machine.isAlive() || withoutDatabase === 'shadow' || isUnguarded;
+  return (
+    excused('stopBeforeRecord', !first.call.machine.isAlive()) ||
+    excused('repeatInShadow', withoutDatabase === 'shadow') ||
+    excused('repeatInOutage', isUnguarded)
+  );
 }
 
 function faultOfEnd(outcome: Outcome, item: Item): string | false {
@@ -47,7 +58,7 @@ function faultOfEnd(outcome: Outcome, item: Item): string | false {
   return (
     done.length === 0 &&
     !isElsewhere &&
-    !waitsForOperator(outcome, item) &&
+    !excused('waitsForOperator', waitsForOperator(outcome, item)) &&
     `${item.id} was never handled`
   );
 }

@@ -1,4 +1,5 @@
 import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { backlogWaitMs, behindSpreadBacklog, isInBacklog } from './backlog-waits.ts';
 import {
@@ -53,7 +54,8 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
       .get(id)
       ?.some(
         ({ call }) =>
-          call.beganAtMs < beganAtMs && (plan.setup.storesRetries || call.machine === machine),
+          call.beganAtMs < beganAtMs &&
+          !excused('failedElsewhere', !plan.setup.storesRetries && call.machine !== machine),
       );
   // A stream whose worker was killed runs again like a first attempt, even after earlier failures.
   const inStreams = new Set(plan.items.flatMap(({ id, stream }) => (stream ? [id] : [])));
@@ -62,7 +64,9 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
     return inStreams.has(id) && before !== undefined && before.call.endedAtMs === undefined;
   };
   const isFirstAttempt = (id: string, call: Call) =>
-    ofBatches.has(call) || !isKnownToFail(id, call) || followsKill(id, call);
+    ofBatches.has(call) ||
+    !isKnownToFail(id, call) ||
+    excused('streamAfterKill', followsKill(id, call));
   return calls.filter((call) =>
     call.ids.some((id) => !backlog.has(id) && isFirstAttempt(id, call)),
   );
@@ -127,7 +131,9 @@ function allowedWaitMs(outcome: Outcome, item: Item, { fromMs, untilMs }: Span):
   return (
     boundMs +
     backlogWaitMs(outcome.plan) +
-    (isOnlySlot && hangs ? (hangingTurns + handovers + batchesAhead) * timeoutMs : 0) +
+    (excused('hangInOnlySlot', isOnlySlot && hangs)
+      ? (hangingTurns + handovers + batchesAhead) * timeoutMs
+      : 0) +
     leases * leaseMs
   );
 }
@@ -152,9 +158,9 @@ const isHitByOutage = (outcome: Outcome, { atMs }: Item, { fromMs, untilMs }: Sp
 export function checkHealthyWaits(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
   const busy = [
-    ...behindFirstAttempts(outcome),
-    ...behindUnknownRetries(outcome),
-    ...behindSpreadBacklog(outcome),
+    ...excused('behindFirstAttempts', behindFirstAttempts(outcome)),
+    ...excused('behindUnknownRetries', behindUnknownRetries(outcome)),
+    ...excused('behindSpreadBacklog', behindSpreadBacklog(outcome)),
   ];
   const failing = new Set(
     outcome.runs.filter(({ result }) => result === 'failed').map(({ id }) => id),
@@ -167,13 +173,18 @@ export function checkHealthyWaits(outcome: Outcome): Checked {
   );
   const excusedOf = (item: Item, { untilMs }: Span) => [
     ...busy,
-    ...untilRedeliveries(outcome, item),
-    ...(slotsOf(setup) === 1 && wasStored(outcome, item, untilMs) ? retrying : []),
+    ...excused('redeliveryBackOff', untilRedeliveries(outcome, item)),
+    ...(excused('storedInOnlySlot', slotsOf(setup) === 1 && wasStored(outcome, item, untilMs))
+      ? retrying
+      : []),
   ];
   const waits = items
     .filter(({ behaviour }) => behaviour === 'healthy' || behaviour === 'waits')
     .flatMap((item) => waitsOf(outcome, item).map((wait) => ({ item, wait })))
-    .filter(({ item, wait }) => wait.untilMs === neverMs || !isHitByOutage(outcome, item, wait))
+    .filter(
+      ({ item, wait }) =>
+        wait.untilMs === neverMs || !excused('waitInOutage', isHitByOutage(outcome, item, wait)),
+    )
     // Dead letters have a check of their own.
     .filter(({ item, wait }) => wait.untilMs < neverMs || !outcome.deadLetters.has(item.id));
   return each(waits, ({ item, wait }) =>

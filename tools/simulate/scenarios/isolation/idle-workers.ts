@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { minute } from '../basic/plan.ts';
@@ -74,7 +75,10 @@ export function idlenessesOf(outcome: Outcome): Idleness[] {
     const crowded = intersectionOf(surplus, occupiedBy(outcome, others, slotsOf(plan.setup)));
     const open = { fromMs: readyAtMs, untilMs: closingAtMs ?? endedAtMs ?? neverMs };
     if (open.fromMs >= open.untilMs) return [];
-    const busy = [...own.map((call) => spanOf(outcome, call)), ...excusedIn(outcome)];
+    const busy = [
+      ...own.map((call) => spanOf(outcome, call)),
+      ...excused('idleWhileStreamsAreHeld', excusedIn(outcome)),
+    ];
     return intersectionOf(bridged(crowded, breakMs), without(open, busy)).map((span) => ({
       ...span,
       life,

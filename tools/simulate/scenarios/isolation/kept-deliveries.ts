@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
@@ -18,7 +19,7 @@ export function checkKeptDeliveries(outcome: Outcome): Checked {
     .flatMap((item) =>
       (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, beganAtMs, end }, index) =>
         end &&
-        !mayBeClaimed(beganAtMs, index + 1) &&
+        !excused('claimedBeforeOutage', mayBeClaimed(beganAtMs, index + 1)) &&
         end.atMs < (lifeOf(outcome, machine)?.closingAtMs ?? neverMs) &&
         meetsOutage(outcome, { fromMs: end.atMs, untilMs: end.atMs })
           ? [{ item, ...end }]

@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { killsOf, lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
@@ -34,13 +35,16 @@ function couldNotBeKept(outcome: Outcome, { id }: Item): boolean {
   const kill = killsOf(outcome).find(({ machine }) => machine === last.machine);
   const held = { fromMs: last.beganAtMs, untilMs: Math.min(last.end.atMs, kill?.atMs ?? neverMs) };
   const isKilled = kill !== undefined && kill.atMs <= last.end.atMs;
-  if (isKilled && kill.atMs - last.beganAtMs < storingMs) return true;
+  if (excused('killBeforeStoring', isKilled && kill.atMs - last.beganAtMs < storingMs)) return true;
   const isClosed = (lifeOf(outcome, last.machine)?.closingAtMs ?? neverMs) <= last.end.atMs;
   const isPushed = outcome.plan.setup.delivery === 'push';
   const decidedFromMs = last.end.atMs - nackDelayMs;
   const mostKept = keptShare * outcome.plan.setup.flowControl;
   const isFull = keptBy(outcome, last.machine, { ...held, fromMs: decidedFromMs }) >= mostKept;
-  return (isKilled || isClosed || isPushed || isFull) && meetsOutage(outcome, held);
+  return excused(
+    'lastDeliveryInOutage',
+    (isKilled || isClosed || isPushed || isFull) && meetsOutage(outcome, held),
+  );
 }
 
 export const checkUnseenDeadLetters = (outcome: Outcome): Checked =>

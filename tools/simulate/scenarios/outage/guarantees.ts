@@ -1,4 +1,5 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
@@ -35,7 +36,7 @@ function allowedEffects(outcome: Outcome, item: Item): number {
   const isHeldBack = outcome.plan.items.some(
     ({ stream, delayMs }) => delayMs && stream === item.stream,
   );
-  return isEarlier && !isHeldBack ? 1 : 1 + replay.tries;
+  return isEarlier && !excused('replayBehindDelay', isHeldBack) ? 1 : 1 + replay.tries;
 }
 
 const replayedFromMs = ({ plan }: Outcome): number =>
@@ -91,7 +92,8 @@ function inOrder(outcome: Outcome) {
       const seqs = all.map(({ seq }) => seq);
       const back = pairsOf(all).filter(([before, after]) => after.seq < before.seq);
       const isWrong =
-        back.length > (replay?.tries ?? 0) || (!mayOmit(outcome, stream) && hasGap(seqs));
+        back.length > (replay?.tries ?? 0) ||
+        (!excused('omittedFromReplay', mayOmit(outcome, stream)) && hasGap(seqs));
       return isWrong && `stream ${stream} was handled in the order ${seqs}`;
     }),
     each(
@@ -117,8 +119,11 @@ const recovered = (aim: Outcome['plan']['setup']['aim'], outcome: Outcome) =>
 
 /** Whether its worker may have been unable to read the database just before a run. */
 export const wasCutOff = ({ machine, beganAtMs }: Pick<Run, 'machine' | 'beganAtMs'>): boolean =>
-  wasTroubled(machine, beganAtMs - 2 * effectiveMs, beganAtMs) ||
-  machine.thaws.some((atMs) => Math.abs(atMs - startMs - beganAtMs) <= effectiveMs);
+  excused('staleDirectives', wasTroubled(machine, beganAtMs - 2 * effectiveMs, beganAtMs)) ||
+  excused(
+    'frozenBeforeStart',
+    machine.thaws.some((atMs) => Math.abs(atMs - startMs - beganAtMs) <= effectiveMs),
+  );
 
 function pauseHolds(outcome: Outcome) {
   const [paused, resumed] = [commandOf(outcome, 'pause'), commandOf(outcome, 'resume')];
@@ -217,7 +222,7 @@ function staysRemoved(outcome: Outcome) {
         wasTroubled(machine, doneAtMs - 2 * effectiveMs, Number.POSITIVE_INFINITY),
       );
       return (
-        !mayHaveMissed &&
+        !excused('missedRemoval', mayHaveMissed) &&
         letters.some((letter) => letter.id === id) &&
         `${id} is a dead letter again`
       );

@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
@@ -74,8 +75,12 @@ const isOverruled = (
   ...kinds: CommandKind[]
 ) =>
   mayBeRemoved(outcome, id) ||
-  commandsOf(outcome, ...kinds).some(
-    ({ targets, endedAtMs, end }) => targets.has(id) && (endedAtMs >= beganAtMs || end !== 'done'),
+  excused(
+    'overruledCommand',
+    commandsOf(outcome, ...kinds).some(
+      ({ targets, endedAtMs, end }) =>
+        targets.has(id) && (endedAtMs >= beganAtMs || end !== 'done'),
+    ),
   );
 
 /** "A message that has been handled in the meantime … does not run again" (docs/retries-and-dead-letters.md). */
@@ -145,7 +150,7 @@ function runsDespiteLateWrite(outcome: Outcome, command: Command, id: string): b
 
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
-  if (finishesEarlierRedrive(outcome, command, id)) return false;
+  if (excused('interruptedRedrive', finishesEarlierRedrive(outcome, command, id))) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
@@ -158,20 +163,28 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
-  if (death?.reason === 'conflict' && isOvertaken(outcome, command, id, untilMs)) return false;
+  if (
+    death?.reason === 'conflict' &&
+    excused('overtakenConflict', isOvertaken(outcome, command, id, untilMs))
+  )
+    return false;
   const isSameLetter = death && death.letterId === changes[released]?.letterId;
-  if (isSameLetter && runsDespiteLateWrite(outcome, command, id)) return false;
+  if (isSameLetter && excused('lateDeadLetterWrite', runsDespiteLateWrite(outcome, command, id)))
+    return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
-  if (death?.reason === 'skipped') return false;
+  if (excused('skipOfRedrivenNumber', death?.reason === 'skipped')) return false;
   // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).
   if (
     death &&
-    outcome.machines.some((machine) => wasTroubled(machine, command.beganAtMs, untilMs)) &&
+    excused(
+      'retryWithoutRun',
+      outcome.machines.some((machine) => wasTroubled(machine, command.beganAtMs, untilMs)),
+    ) &&
     !isCalm(outcome.plan)
   )
     return false;
   // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/reference/failures.md).
-  if (death?.reason === 'deliveries') return false;
+  if (excused('retryTakenByPolicy', death?.reason === 'deliveries')) return false;
   return `${id} got no attempt${death ? ` before it became a dead letter again (${death.reason})` : ''}`;
 };
 
@@ -201,7 +214,10 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   if (!first || !isEarlier || copies.length > 0) return false;
   if (
     command.kind === 'discard' &&
-    new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1
+    excused(
+      'discardOfOneLetter',
+      new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1,
+    )
   )
     return false;
   const fromMs = command.endedAtMs + effectiveMs;
@@ -233,13 +249,23 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
   if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
-  if (attemptsSince(outcome, id, settledMs).length > 0 || mayBeReplaced(outcome, id)) return false;
+  if (
+    attemptsSince(outcome, id, settledMs).length > 0 ||
+    excused('replacedMessage', mayBeReplaced(outcome, id))
+  )
+    return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
-  if (about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs)) return false;
+  if (
+    excused(
+      'replayTakenByPolicy',
+      about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs),
+    )
+  )
+    return false;
   // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).
   const isLeftOut = ({ leftOut, endedAtMs }: Command) =>
     leftOut.has(id) && endedAtMs >= command.beganAtMs;
-  if (commandsOf(outcome, 'skip').some(isLeftOut)) return false;
+  if (excused('skipInReplay', commandsOf(outcome, 'skip').some(isLeftOut))) return false;
   const isEnded = commandsOf(outcome, 'cancelReplay', 'replay').some(
     (other) => other !== command && (other.endedAtMs >= command.beganAtMs || other.end !== 'done'),
   );
@@ -249,7 +275,7 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   );
   return (
     !isEnded &&
-    !mayBeMissed &&
+    !excused('missedReplay', mayBeMissed) &&
     !isOverruled(outcome, command, id, 'skip') &&
     `${id} was not replayed${isNamed ? `, as advised for its dead letter (${command.advice?.letter?.reason})` : ''}`
   );

@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, together } from '../../checks/guarantee.ts';
 import { about, commandsOf, covers, lettersAt, type Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -56,8 +57,8 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
             other.beganAtMs < commit.beganAtMs,
         );
       return (
-        !hasOtherCause &&
-        isOvertaken(outcome, item, commit.beganAtMs, keptSeq) &&
+        !excused('orderChangedByOther', hasOtherCause) &&
+        isOvertaken(outcome, item, commit.beganAtMs, excused('renumberedByRedrive', keptSeq)) &&
         `${name} ran ${item.id} after a newer message, without a warning`
       );
     },

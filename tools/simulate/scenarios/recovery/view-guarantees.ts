@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, together } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { startMs } from '../basic/plan.ts';
@@ -24,7 +25,8 @@ const callsMs = 10_000;
 /** Without a transaction, a fault can keep a worker from recording an effect (docs/guarantees.md). */
 const isSettled = ({ plan }: Outcome, look: Look, { atMs, beganAtMs, machine }: Commit): boolean =>
   look.atMs - atMs >= settledMs &&
-  (plan.setup.transaction || !wasTroubled(machine, beganAtMs, look.atMs));
+  (plan.setup.transaction ||
+    !excused('unrecordedEffect', wasTroubled(machine, beganAtMs, look.atMs)));
 
 const commitsBy = ({ effects }: Outcome, id: string, atMs: number): Commit[] =>
   about(effects, id).filter((commit) => commit.atMs <= atMs);
@@ -61,9 +63,15 @@ function mayStayListed(
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
-      (reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs)) ||
-      isAround(commit.atMs, commit.machine) ||
-      changes.some(({ atMs }) => outcome.machines.some((machine) => isAround(atMs, machine))),
+      excused(
+        'importedLetterStays',
+        reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
+      ) ||
+      excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
+      excused(
+        'letterStoredLate',
+        changes.some(({ atMs }) => outcome.machines.some((machine) => isAround(atMs, machine))),
+      ),
   );
 }
 
@@ -76,7 +84,11 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     // A stream that waits for a removed message needs it back, and only the last replaced message
     // of a key counts as handled (docs/reference/failures.md).
     const isReplacedEarlier = replacementsOf(outcome, id, look.atMs).length > 1;
-    if (reason === 'deliveries' && (letter.isAwaited || isReplacedEarlier)) return false;
+    if (
+      reason === 'deliveries' &&
+      (excused('awaitedLetter', letter.isAwaited) || excused('replacedEarlier', isReplacedEarlier))
+    )
+      return false;
     const isAdvised = look.messages.some(
       ({ diagnosis }) => diagnosis.action === 'retry' && diagnosis.deadLetter?.id === letterId,
     );

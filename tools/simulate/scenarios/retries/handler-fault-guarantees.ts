@@ -1,4 +1,5 @@
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { startMs } from '../basic/plan.ts';
@@ -70,14 +71,22 @@ function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
   // Excused if the message's handler ignored the signal until its process had closed, and nothing
   // crashed in that process.
   const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === last?.machine;
-  if (last && !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere))
+  if (
+    last &&
+    excused(
+      'abandonedByClose',
+      !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere),
+    )
+  )
     return false;
   if (delivery.subscriber.retry?.attempts === 1) {
     const wasStarting = crashes.some(
       ({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs,
     );
     return (
-      !last && !wasStarting && `${nameOf(delivery)} was given up, and its handler never started`
+      !last &&
+      !excused('crashAtStart', wasStarting) &&
+      `${nameOf(delivery)} was given up, and its handler never started`
     );
   }
   if (!last || !crashes.includes(last))
@@ -117,7 +126,9 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
         // The cursor blames a crash in a batch on the first message of the stream.
         const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
         const most = hasOnlyCrashes(outcome)
-          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes + Number(inStreamBatch)
+          ? (run?.subscriber.retry?.attempts ?? 1) +
+            uncountedCrashes +
+            Number(excused('crashInStreamBatch', inStreamBatch))
           : mostCrashes - 1;
         return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
       }),

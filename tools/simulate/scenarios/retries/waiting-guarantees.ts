@@ -1,6 +1,7 @@
 import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
 import { mishapsIn } from '../../checks/attempts.ts';
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
@@ -40,7 +41,13 @@ function mayBeUnrecorded(run: Run): boolean {
       ? arrivesAtMs - startMs
       : [],
   );
-  return wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs);
+  return (
+    excused('unrecordedWait', wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) ||
+    excused(
+      'slowPrefetch',
+      wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs),
+    )
+  );
 }
 
 /** Whether the process may have received the message before it could read the subscription. */
@@ -55,7 +62,12 @@ const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
 function leastBackOffMs(run: Run): number {
   const { subscriber, stream, attempt } = run;
   const { retry, hasNoPolicy } = subscriber;
-  if (!retry && stream === undefined && (!hasNoPolicy || mayBeUnchecked(run))) return 0;
+  if (
+    !retry &&
+    stream === undefined &&
+    (!hasNoPolicy || excused('unreadSubscription', mayBeUnchecked(run)))
+  )
+    return 0;
   const { minMs = 1_000, maxMs = 10 * minute } = retry ?? {};
   return Math.max(minMs, Math.min(minMs * 2 ** (attempt - 1), maxMs / 1.25));
 }
@@ -76,7 +88,7 @@ function allowedDelayMs(outcome: Outcome, { subscriber, untilMs = 0 }: Run, next
     subscriber.perSecond !== undefined ||
     subscriber.batch !== undefined;
   const queuedMs = isBusy ? 3 * minute + runs.length * 1_000 : 3_000;
-  return Math.max(recoveredAtMs - untilMs, 0) + skewMs + queuedMs;
+  return excused('retryAfterFault', Math.max(recoveredAtMs - untilMs, 0)) + skewMs + queuedMs;
 }
 
 const failuresOf = (
@@ -114,12 +126,12 @@ export function faultOfLetter(
   const isAbandoned =
     limitOf(delivery) === 1 &&
     runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
-  const failures = failuresOf(outcome, delivery) + Number(isAbandoned);
+  const failures = failuresOf(outcome, delivery) + Number(excused('abandonedByClose', isAbandoned));
   // A claim counts as an attempt if its process is stopped, or cannot release the claim.
   const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
   const mishaps = countsExactly(outcome)
     ? 0
-    : mishapsIn(outcome.machines, publishedAtMs, letter.atMs);
+    : excused('unreleasedClaim', mishapsIn(outcome.machines, publishedAtMs, letter.atMs));
   if (letter.reason === 'attempts' && failures + mishaps >= limitOf(delivery)) return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
@@ -139,7 +151,9 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(
           followedIn(outcome, 'failed').filter(
             ({ run }) =>
-              leastBackOffMs(run) > 0 && !letterOf(outcome, run) && !mayBeUnrecorded(run),
+              leastBackOffMs(run) > 0 &&
+              !excused('duplicateOfDeadLetter', letterOf(outcome, run) !== undefined) &&
+              !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);

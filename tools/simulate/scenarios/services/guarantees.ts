@@ -1,5 +1,6 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { type Fate, fatesIn } from './message-results.ts';
@@ -37,11 +38,11 @@ function checkOrder(outcome: Outcome) {
       .find(
         (one) =>
           one.line === later.line &&
-          (one.stream === later.stream || !one.isRolledBack) &&
+          !excused('renamedStream', one.stream !== later.stream && one.isRolledBack) &&
           one.subscriber === later.subscriber &&
           one.turn > later.turn &&
-          !isReplaced(one) &&
-          !ranAfterSkip(one),
+          !excused('renumberedMessage', isReplaced(one)) &&
+          !excused('rolledBackAfterSkip', ranAfterSkip(one)),
       );
     return overtaken !== undefined && `${later.name} was handled before ${overtaken.item.id}`;
   });
@@ -61,7 +62,13 @@ function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   if (first.subscriber.transaction) return false;
   const { restore, leaseMs } = plan.setup;
   const sinceEffectMs = (restore?.backupAtMs ?? -1) - first.atMs;
-  if (restore?.service === 'billing' && sinceEffectMs >= 0 && sinceEffectMs < leaseMs) return true;
+  if (
+    excused(
+      'backupBeforeRecord',
+      restore?.service === 'billing' && sinceEffectMs >= 0 && sinceEffectMs < leaseMs,
+    )
+  )
+    return true;
   return !isCalm(plan) && mayRepeat(first, plan);
 }
 
@@ -72,7 +79,11 @@ function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
 function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
   const [first] = numberings.filter(({ item }) => item.id === id);
   const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone);
-  return effects.some((one) => one.id === id && (!hasTombstone || one.seq === first?.seq));
+  return effects.some(
+    (one) =>
+      one.id === id &&
+      !excused('publishAfterCancel', hasTombstone === true && one.seq !== first?.seq),
+  );
 }
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
@@ -97,7 +108,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
           const [repeated] =
             pairsOf(same).find(
               ([first]) =>
-                !isRepeatAllowed(outcome, first) && !isPublishedAgainAfterExpiry(outcome, first),
+                !isRepeatAllowed(outcome, first) &&
+                !excused('repeatAfterExpiry', isPublishedAgainAfterExpiry(outcome, first)),
             ) ?? [];
           return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
         }),

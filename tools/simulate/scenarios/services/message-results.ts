@@ -1,16 +1,9 @@
 import { creationLagMs } from '../../../../src/shared/fifo/gaps/decide-missing.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import type { Effect, Letter, Numbering, Outcome } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
-
-/** The exceptions in docs/internals/protocol.md under which a message need not be handled. */
-export const exemptions = {
-  undelivered:
-    'a message from around the first subscribe is delivered over `gapTimeoutMs` late (4.13)',
-  recurringKey: 'a recurring key is a dead letter once the restore is confirmed (4.15)',
-  renamedKey: 'a key recurs after a restore in a stream that has changed its name (4.15)',
-} as const;
 
 /** What became of a numbered message in one subscription. */
 export type Fate = Numbering & {
@@ -24,33 +17,35 @@ export type Fate = Numbering & {
   readonly letter: Letter | undefined;
   /** Whether the operator moved the stream past the message, on the advice of the diagnosis. */
   readonly isPassedOnAdvice: boolean;
-  readonly exemption: keyof typeof exemptions | undefined;
   /** Whether the subscription must handle the message. */
   readonly isOwed: boolean;
 };
 
-function exemptionOf(
+/** Whether a message need not be handled (protocol 4.13 and 4.15). */
+function isExempt(
   { numberings, confirmedAtMs, commands, withReusedKey, subscribedAtMs }: Outcome,
   { item, key, stream, publications }: Numbering,
   { name }: Subscriber,
   letter: Letter | undefined,
-): Fate['exemption'] {
+): boolean {
   if (letter?.reason === 'conflict' && withReusedKey.has(item.id)) {
     const isResumed = commands.some(
       (one) => one.action === 'retry' && one.stream.startsWith(stream) && one.atMs <= letter.atMs,
     );
-    if (isResumed || confirmedAtMs.some((ms) => ms <= letter.atMs)) return 'recurringKey';
+    if (excused('recurringKey', isResumed || confirmedAtMs.some((ms) => ms <= letter.atMs)))
+      return true;
     const isRenamed = numberings.some((one) => one.key === key && one.stream !== stream);
-    return isRenamed ? 'renamedKey' : undefined;
+    return excused('renamedKey', isRenamed);
   }
-  if (letter?.reason !== 'beforeStart' && letter?.reason !== 'skipped') return undefined;
+  if (letter?.reason !== 'beforeStart' && letter?.reason !== 'skipped') return false;
   const { atMs: publishedAtMs = 0 } =
     publications.find(({ takenBy }) => takenBy.has(subscriptionPath(name))) ?? {};
   const subscribedMs = subscribedAtMs.get(name) ?? 0;
   const mayPredate = publishedAtMs <= subscribedMs + creationLagMs;
-  return mayPredate && letter.atMs - Math.max(subscribedMs, publishedAtMs) > gapTimeoutMs
-    ? 'undelivered'
-    : undefined;
+  return excused(
+    'lateForNewSubscription',
+    mayPredate && letter.atMs - Math.max(subscribedMs, publishedAtMs) > gapTimeoutMs,
+  );
 }
 
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {
@@ -75,7 +70,7 @@ function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber):
         (one.action === 'reset' ||
           (one.action === 'skip' && one.seq === seq && (one.epoch ?? epoch) === epoch)),
     );
-  const exemption = effect ? undefined : exemptionOf(outcome, numbering, subscriber, letter);
+  const mayBeUnhandled = !effect && isExempt(outcome, numbering, subscriber, letter);
   const predates = !hasArrived && publications.length > 0 && subscriber.late !== undefined;
   return {
     ...numbering,
@@ -86,8 +81,7 @@ function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber):
     turn,
     letter,
     isPassedOnAdvice,
-    exemption,
-    isOwed: !isRolledBack && !predates && !exemption && !outcome.cancelled.has(item.id),
+    isOwed: !isRolledBack && !predates && !mayBeUnhandled && !outcome.cancelled.has(item.id),
   };
 }
 

@@ -1,4 +1,4 @@
-import { exemptions, type Fate, fatesIn } from './message-results.ts';
+import { type Fate, fatesIn } from './message-results.ts';
 import type { Command, Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
 
@@ -113,20 +113,8 @@ export const situations: Readonly<Record<string, Count>> = {
   ),
 };
 
-/** Some exemptions are rare, so they are kept apart from the situations that must occur. */
-export const exemptionCounts: Readonly<Record<string, Count>> = {
-  ...Object.fromEntries(
-    Object.entries(exemptions).map(([name, text]) => [
-      `exempt: ${text}`,
-      fates(({ exemption }) => exemption === name),
-    ]),
-  ),
-  'exempt: the operator skips a number that a restore erased (4.15)': commandsFor('erased'),
-  'exempt: the operator skips a number that a new subscription takes for delayed (4.13)':
-    commandsFor('predates'),
-  'exempt: a stream changes its name in a restore, and overtakes rolled-back messages (4.15)':
-    handledAfter(
-      (earlier, fate) =>
-        earlier.line === fate.line && earlier.stream !== fate.stream && earlier.turn > fate.turn,
-    ),
+/** These are rare, so they are kept apart from the situations that must occur. */
+export const rareSituations: Readonly<Record<string, Count>> = {
+  'the operator skips a number that a restore erased': commandsFor('erased'),
+  'the operator skips a number that a new subscription takes for delayed': commandsFor('predates'),
 };

@@ -1,4 +1,5 @@
 import type { Cause } from '../../../../src/shared/core/diagnosis.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import type { Machine } from '../../engine/machine.ts';
@@ -21,7 +22,10 @@ const hadTrouble = ({ stops, badCalls }: Machine, { atMs }: Look): boolean =>
   [...stops, ...badCalls.map((call) => call.atMs)].some((troubleMs) => troubleMs - startMs <= atMs);
 
 const hasBeenTroubled = (outcome: Outcome, look: Look) =>
-  outcome.machines.some((machine) => hadTrouble(machine, look));
+  excused(
+    'diagnosisAfterFault',
+    outcome.machines.some((machine) => hadTrouble(machine, look)),
+  );
 const hasFailed = (outcome: Outcome, look: Look) =>
   runsOf(look).some(({ end }) => end !== undefined) || hasBeenTroubled(outcome, look);
 const isNeverTaken = (outcome: Outcome, look: Look) =>
@@ -53,7 +57,7 @@ function isFinished(outcome: Outcome, look: Look): boolean {
       lettersOf(outcome, { id: one.id, subscriber }).length > 0 ||
       // On a late subscription, the message may still arrive, as a dead letter or a duplicate of a
       // dead letter.
-      subscriber.late !== undefined,
+      excused('doneOnLateSubscription', subscriber.late !== undefined),
   );
 }
 
@@ -77,7 +81,7 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   'not-delivered': (outcome, look) =>
     (runsOf(look).length === 0 && isStraggler(outcome, look)) ||
     isNeverTaken(outcome, look) ||
-    !isCalm(outcome.plan),
+    excused('undeliveredAfterFault', !isCalm(outcome.plan)),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
   'refused-by-topic': () => false,
@@ -94,7 +98,13 @@ const isRunning = (look: Look): boolean =>
   look.runs.some(({ end, isStopped, machine, retry, subscriber }) => {
     // Without a stream a transaction takes no lease, and leaves no trace until it commits.
     const isRecorded = look.stream !== undefined || !subscriber.transaction;
-    return !end && !isStopped && retry === 0 && isRecorded && !hadTrouble(machine, look);
+    return (
+      !end &&
+      !isStopped &&
+      retry === 0 &&
+      isRecorded &&
+      !excused('runningAfterFault', hadTrouble(machine, look))
+    );
   });
 
 export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [

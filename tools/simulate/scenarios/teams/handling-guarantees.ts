@@ -1,5 +1,6 @@
 import { mishapsIn } from '../../checks/attempts.ts';
 import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
 import { startMs } from '../basic/plan.ts';
@@ -52,7 +53,7 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
       (run) => run.id === id && run.subscriber.name === subscription && run.end !== 'returned',
     );
     const publishedAtMs = publications.find((one) => one.id === id)?.atMs ?? 0;
-    const mishaps = mishapsIn(outcome.machines, publishedAtMs, atMs);
+    const mishaps = excused('unreleasedClaim', mishapsIn(outcome.machines, publishedAtMs, atMs));
     return unsuccessful.length + mishaps < plan.setup.maxAttempts;
   }
   const copies = publications.filter((one) => one.id === id);
@@ -71,13 +72,21 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
   // A subscription that could not be recorded at its start waits only one gap timeout for a message
   // from before its record.
   if (
-    id === plan.straggler?.id &&
-    !isCalm(plan) &&
-    wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0)
+    excused(
+      'lateForUnrecordedSubscription',
+      id === plan.straggler?.id &&
+        !isCalm(plan) &&
+        wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0),
+    )
   )
     return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
-  const lagMs = late?.by === 'subscribe' && wasUnderWayAt(sinceMs) ? creationLagMs : 0;
+  const lagMs = excused(
+    'publishedJustAfterCreation',
+    late?.by === 'subscribe' && wasUnderWayAt(sinceMs),
+  )
+    ? creationLagMs
+    : 0;
   return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs + lagMs;
 }
 
@@ -87,15 +96,29 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
  */
 function mayBeUnrecorded({ machine, beganAtMs, signal }: Run, next: Run): boolean {
   // A handler that a shutdown has aborted uses no attempt.
-  if (signal.aborted && /the pull is closing/.test(String(signal.reason))) return true;
-  // A frozen process may have lost its lease.
-  if (machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs))
+  if (
+    excused(
+      'failureInShutdown',
+      signal.aborted && /the pull is closing/.test(String(signal.reason)),
+    )
+  )
     return true;
-  return machine.badCalls.some(
-    ({ what, atMs, arrivesAtMs }) =>
-      /ptk-cursors\/|in a transaction/.test(what) &&
-      arrivesAtMs - startMs >= beganAtMs &&
-      atMs - startMs <= next.beganAtMs,
+  // A frozen process may have lost its lease.
+  if (
+    excused(
+      'failureInFreeze',
+      machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs),
+    )
+  )
+    return true;
+  return excused(
+    'unwrittenFailure',
+    machine.badCalls.some(
+      ({ what, atMs, arrivesAtMs }) =>
+        /ptk-cursors\/|in a transaction/.test(what) &&
+        arrivesAtMs - startMs >= beganAtMs &&
+        atMs - startMs <= next.beganAtMs,
+    ),
   );
 }
 
@@ -108,7 +131,8 @@ const mayAffect = (
   first: Run,
 ): boolean =>
   consumer === first.subscriber.consumer &&
-  (seq === first.seq || (kind === 'resume' && answeredAtMs >= first.beganAtMs));
+  (seq === first.seq ||
+    excused('outdatedResume', kind === 'resume' && answeredAtMs >= first.beganAtMs));
 
 /**
  * The failed runs of a stream's message, each with the next run and the number of failures since

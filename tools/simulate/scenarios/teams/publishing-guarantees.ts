@@ -1,5 +1,6 @@
 import { basename } from 'node:path';
 import { attribute } from '../../../../src/shared/core/message.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { firstPublicationOf, type Outcome, type Publication } from './outcome.ts';
@@ -166,7 +167,7 @@ export const publishingPromises: readonly SimulatedPromise<Outcome>[] = [
         finishes.filter(({ owed }) => owed.length > 0),
         ({ call, machine, unfinished, hasWarned }) =>
           unfinished.length > 0 &&
-          (!hasWarned || isCalm(plan)) &&
+          !excused('closeGivesUp', hasWarned && !isCalm(plan)) &&
           `${call} of ${machine.name} left ${unfinished.join(', ')} unfinished`,
       ),
   },
