@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { exceptions } from '../../tools/simulate/checks/exceptions.ts';
 import { markersIn, plant, readMarkedSources } from '../../tools/simulate/planting/plant.ts';
 import { sitesOf } from '../../tools/simulate/planting/protection.ts';
 import { protections } from '../../tools/simulate/planting/protections.ts';
@@ -17,6 +18,12 @@ test('each guarantee that the simulator checks has a row in docs/internals/verif
       .filter(({ row }) => !guaranteed.some((cell) => cell.startsWith(row)))
       .map(({ row }) => row),
   ).toEqual([]);
+});
+
+test('a check uses each named exception', () => {
+  const checks = ourFiles('tools/simulate').map(textOf).join();
+  const used = [...checks.matchAll(/excused\(\s*'(\w+)'/g)].map(([, name]) => name);
+  expect(new Set(used)).toEqual(new Set(Object.keys(exceptions)));
 });
 
 const sources = readMarkedSources();

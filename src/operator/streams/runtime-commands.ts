@@ -1,3 +1,7 @@
+import { coordinationIds } from '../../shared/core/coordination.ts';
+import { deadLetterIdOf } from '../../shared/failures/dead-letters/decide.ts';
+import { isRemovedBy } from '../../shared/failures/removed/decide.ts';
+import { readMark } from '../../shared/failures/removed/marks.ts';
 import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
 import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
@@ -31,6 +35,19 @@ export function streamCommandsOf(
 ) {
   const { broker, publisher, resources, system, log } = context;
 
+  /** A replay may have parked a message before its dead letter was discarded. */
+  const isDiscarded = async (consumer: string, message: Message): Promise<boolean> => {
+    const { relayLeases: store } = await context.store();
+    const letterId = deadLetterIdOf(
+      { consumer, subscription: shortName(message.subscription) },
+      message,
+    );
+    const { storeTimeoutMs } = readOptions(fifoOptions, {}, context.config.tuning);
+    const parts = { store, system, storeTimeoutMs };
+    const mark = await readMark(parts, coordinationIds.removalMark('letter', letterId));
+    return mark !== undefined && isRemovedBy(mark.record, message);
+  };
+
   /**
    * A skipped message goes where the subscription's other dead letters go. The CLI and the console
    * find that topic in the registry.
@@ -45,8 +62,12 @@ export function streamCommandsOf(
             : resources.deadLetterPolicyTopic(subscription);
         const policyTopic =
           deadLettersOf(context).topic === undefined ? await findTopic() : undefined;
+        const isRemoved = () => isDiscarded(consumer, message);
         // Protection: a message that an operator skips is stored.
-        await deadLettersOf(context, { consumer, policyTopic }).publish(message, verdict);
+        await deadLettersOf(context, { consumer, policyTopic, isRemoved }).publish(
+          message,
+          verdict,
+        );
       },
     };
     return loggingDeadLetters(

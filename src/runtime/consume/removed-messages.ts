@@ -23,6 +23,7 @@ import { readMark } from '../../shared/failures/removed/marks.ts';
 import { allSubscriptions } from '../../shared/fifo/directives/decide.ts';
 import type { LocalDeliveries } from '../../shared/fifo/parking/local-deliveries.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { needsDirectives } from './current-directives.ts';
 import type { ResolvedConsumer } from './layers.ts';
 import { refreshDirectives } from './replays.ts';
 
@@ -33,9 +34,12 @@ const asTombstone = (message: Message): Message => ({
 
 /** Drops the redeliveries of messages that an operator has erased or discarded (protocol 12.6). */
 export function createRemovalFilter(
-  { system, log, directives }: Pick<RuntimeContext, 'system' | 'log' | 'directives'>,
-  { name: consumer, keys = {}, dedup: { storeTimeoutMs }, fifo, lease }: ResolvedConsumer,
+  context: Pick<RuntimeContext, 'system' | 'log' | 'directives' | 'config'>,
+  resolved: ResolvedConsumer,
 ) {
+  const { system, log, directives } = context;
+  const { name: consumer, keys = {}, fifo, lease } = resolved;
+  const { storeTimeoutMs } = resolved.dedup;
   /** Later messages cost no read. */
   const isAnnounced = (name: string, message: Message) =>
     markedTimeOf(message) <= (directives.of(name).removedUntilMs ?? -1);
@@ -82,7 +86,9 @@ export function createRemovalFilter(
    * @throws STORE_UNAVAILABLE, RECORD_UNREADABLE
    */
   const isRemoved = async (message: Message): Promise<boolean> => {
-    await refreshDirectives(directives);
+    await (needsDirectives(context, resolved, message)
+      ? refreshDirectives(directives)
+      : directives.read());
     return (await markOf(message)) !== undefined;
   };
 

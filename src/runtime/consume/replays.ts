@@ -1,10 +1,4 @@
-import {
-  type Context,
-  nack,
-  type Verdict,
-  type VerdictHandler,
-} from '../../shared/core/delivery.ts';
-import { ToolkitError } from '../../shared/core/errors.ts';
+import { type Context, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { Job } from '../../shared/execution/job.ts';
@@ -168,43 +162,29 @@ interface ReplayRules {
   readonly reopenKey?: ((message: Message, replay: Replay) => Promise<boolean>) | undefined;
 }
 
-/** Messages wait only for so many failed reads, because a worker may be unable to read directives. */
-const isBrief = (failedReads: number): boolean => failedReads > 0 && failedReads <= 2;
-
 /**
  * Reads the directives before a decision that a command may just have changed.
  * @throws STORE_UNAVAILABLE
  */
 export async function refreshDirectives(directives: RuntimeContext['directives']): Promise<void> {
   await directives.read();
-  if (directives.hasFailed() && isBrief(await directives.confirm()))
-    throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay or a discard');
+  await directives.confirm();
 }
 
-/** @returns a wrapper whose handler throws STORE_UNAVAILABLE */
-export function checkingForMissedReplay(
-  directives: RuntimeContext['directives'],
-  { directive, isInStream }: ReplayRules,
-): Wrapper {
-  /** Whether a message may belong to a replay that was unknown when it arrived. */
-  const mayMissReplay = async ({ reason }: Verdict, { replay }: Directive): Promise<boolean> => {
-    const failures = await directives.confirm();
-    if ((directive().replay ?? replay)?.atMs !== replay?.atMs) return true;
-    return reason === 'old' ? failures > 0 : isBrief(failures);
-  };
-  return (next) => async (message, context) => {
-    // A worker that may have missed a replay does not move a stream.
-    if (directives.hasFailed() && isInStream(message) && isBrief(await directives.confirm()))
-      throw new ToolkitError('STORE_UNAVAILABLE', 'could not check for a replay');
-    const known = directive();
+/** A listener may report a replay only after the first replayed message has arrived. */
+export const checkingForMissedReplay =
+  ({ directive }: Pick<ReplayRules, 'directive'>): Wrapper =>
+  (next) =>
+  async (message, context) => {
+    const known = directive().replay;
     const verdict = await next(message, context);
     const hasNotRun =
       verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
+    const isNew = (directive().replay ?? known)?.atMs !== known?.atMs;
     // Protection: a worker that may have missed a replay does not ack a finished message.
-    if (hasNotRun && (await mayMissReplay(verdict, known))) return nack('storeUnavailable', 1_000);
+    if (hasNotRun && isNew) return nack('storeUnavailable', 1_000);
     return verdict;
   };
-}
 
 /** @returns a wrapper whose handler throws STORE_UNAVAILABLE and RECORD_UNREADABLE */
 export const reopeningKeys =

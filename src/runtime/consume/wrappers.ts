@@ -16,6 +16,8 @@ export interface Wrappers {
   readonly finishDelivery: Wrapper;
   /** Turns errors into verdicts, and keeps a dead letter that has no topic (`delivery.ts`). */
   readonly finishStored: Wrapper;
+  /** Fails while the directives cannot be read (`current-directives.ts`). */
+  readonly directives: Wrapper;
   /** Nacks a message that may belong to a replay which this worker has missed (`replays.ts`). */
   readonly missedReplay: Wrapper;
   /** Waits for a message that is due soon, and rejects a later one (`early-messages.ts`). */
@@ -40,7 +42,7 @@ const wrap = (outermostFirst: readonly (Wrapper | undefined)[], handle: VerdictH
 export function wrapLayers(layers: VerdictHandler, wrappers: Wrappers) {
   const { orderingKey, transport, lastDelivery, replayProgress, finishDelivery, finishStored } =
     wrappers;
-  const { missedReplay, dueTime, erasure, replayedKey } = wrappers;
+  const { directives, missedReplay, dueTime, erasure, replayedKey } = wrappers;
   return {
     fromBroker: wrap(
       [
@@ -49,6 +51,7 @@ export function wrapLayers(layers: VerdictHandler, wrappers: Wrappers) {
         lastDelivery,
         replayProgress,
         finishDelivery,
+        directives,
         missedReplay,
         dueTime,
         erasure,
@@ -56,6 +59,6 @@ export function wrapLayers(layers: VerdictHandler, wrappers: Wrappers) {
       ],
       layers,
     ),
-    fromStore: wrap([replayProgress, finishStored, erasure, replayedKey], layers),
+    fromStore: wrap([replayProgress, finishStored, directives, erasure, replayedKey], layers),
   };
 }

@@ -108,6 +108,18 @@ test.each([
   expect([handled, await open()]).toEqual([['a', 'c'], 0]);
 });
 
+test('a skip does not reopen the discarded dead letter of a message that a replay has parked', async () => {
+  const { ptk, handled, failing, wait, replay, open } = await afterIncident(stream, {
+    retry: { attempts: 1 },
+  });
+  failing.add('b');
+  await replay();
+  await ptk.deadLetters.discard({ consumer: 'mirror' });
+  await ptk.streams.skip('mirror', 's', 2);
+  await wait(minute);
+  expect([handled, await open()]).toEqual([['a', 'c'], 0]);
+});
+
 test('a late copy of a skipped message opens no dead letter once its retry has succeeded', async () => {
   const options = { retry: { attempts: 1 } };
   const { ptk, handled, failing, wait, publish, retry, open } = await afterIncident(

@@ -24,6 +24,7 @@ const reach: SubscriptionCoverage = {
   gapTimeoutMs: 5 * minute,
   horizonMs: began - 7 * day,
   existedMs: began,
+  beganMs: began,
   nowMs: began + minute,
   quietMs: minute,
   waitingMs: minute,
@@ -127,9 +128,21 @@ test.each<[string, Missing, Partial<SubscriptionCoverage>, string]>([
     'undecided',
   ],
   [
-    'marked as published just after the creation, 3 s later',
+    'marked as published just after the creation, a minute later',
     { writtenAtMs: began + 500 },
-    fresh(3_500),
+    fresh(minute),
+    'undecided',
+  ],
+  [
+    'marked as published just after the creation, after the gap timeout',
+    { writtenAtMs: began + 500 },
+    { ...fresh(10 * minute), ...settled },
+    'unreachable',
+  ],
+  [
+    'marked before `subscribe` resolved, and after another message that has arrived',
+    { writtenAtMs: began - 5 },
+    { ...fresh(3_000), existedMs: began - 10 },
     'unreachable',
   ],
   [

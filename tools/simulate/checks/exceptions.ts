@@ -7,6 +7,8 @@ export const exceptions = {
   freezeAndOutage: 'An effect repeats if a freeze and an outage together outlast its lease',
   closeTimesOut: 'An effect repeats if `close` times out while its record cannot be written',
   claimOfStoppedProcess: 'A claim counts as an attempt if its process stops',
+  claimNotWritten:
+    'A claim counts as an attempt if a write of its dedup record or cursor goes wrong',
   claimInOutage: 'A claim counts as an attempt if an outage outlasts its lease',
   claimOfCutOffProcess:
     'A claim counts as an attempt if its process cannot write the cursor for a lease',
@@ -31,15 +33,11 @@ export const exceptions = {
     'The default back-off does not apply until the process has read its subscription',
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
   abandonedByClose: 'With one attempt, a handler that `close` abandons uses it',
-  unreleasedClaim:
-    'A claim counts as an attempt if its process stops, or a write of its record fails',
   duplicateOfDeadLetter: 'The duplicate of a dead letter does not wait for a back-off',
   crashAtStart: 'With one attempt, a crash just before the handler starts uses it',
   crashInStreamBatch: 'A crash in a batch counts for the first message of its stream',
   lateForUnrecordedSubscription:
     'A subscription that could not be recorded at its start skips an earlier message that is over `gapTimeoutMs` late',
-  publishedJustAfterCreation:
-    'A message that is published just after `subscribe` has created the subscription becomes a dead letter',
   failureInShutdown: 'A handler that a shutdown has aborted uses no attempt, and gets no back-off',
   failureInFreeze: 'A failure gets no back-off if its process has lost the lease in a freeze',
   unwrittenFailure: 'A failure gets no back-off if a call for the cursor fails',
@@ -63,11 +61,9 @@ export const exceptions = {
     'A message from around the first `subscribe` is skipped if it is over `gapTimeoutMs` late',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',
-  omittedFromReplay:
-    'A replay leaves out a message that is not retained or is erased, or the rest after a cancellation',
-  staleDirectives: 'A worker that cannot read the directives acts on its last copy',
+  notRetained: 'A replay leaves out a message that Pub/Sub has not retained',
+  staleInPreviousRelease: 'A worker of 0.7.0 that cannot read the directives acts on its last copy',
   frozenBeforeStart: 'A worker that was frozen acts on the directives from before the freeze',
-  missedRemoval: 'A worker that cannot read a removal stores the dead letter again',
   overruledCommand: 'A later command overrules a command',
   interruptedRedrive: 'A redrive does not publish what an interrupted redrive has published',
   overtakenConflict: 'An accepted `conflict` returns if another message of its key runs first',
@@ -80,7 +76,6 @@ export const exceptions = {
   replacedMessage: 'A replay leaves out a message that a retried dead letter has replaced',
   replayTakenByPolicy: "A replay leaves out a message that Pub/Sub's dead-letter policy takes",
   skipInReplay: 'A skip ends the search for the first replayed message',
-  missedReplay: 'A worker that cannot read a replay acks a message without replaying it',
   importedLetterStays: 'An imported dead letter stays listed after its message is handled',
   letterNotClosed: 'A dead letter stays listed if the worker that handles its message has a fault',
   letterStoredLate: 'A dead letter stays listed if a worker has a fault while it is stored',

@@ -17,6 +17,9 @@ export type CallTrouble = {
   readonly frozen: number;
 };
 
+/** `arrivesAtMs` is when the call reaches its service, or is refused. */
+type Call = { readonly what: string; readonly atMs: number; readonly arrivesAtMs: number };
+
 export type Machine = {
   readonly name: string;
   readonly library: Library;
@@ -30,15 +33,10 @@ export type Machine = {
   readonly stops: readonly number[];
   /** When each of its freezes ends. */
   readonly thaws: readonly number[];
-  /**
-   * The machine's failed or slow calls. `arrivesAtMs` is when the call reaches its service, or is
-   * refused.
-   */
-  readonly badCalls: readonly {
-    readonly what: string;
-    readonly atMs: number;
-    readonly arrivesAtMs: number;
-  }[];
+  /** The machine's failed or slow calls. */
+  readonly badCalls: readonly Call[];
+  /** Its writes to Firestore and Redis, each of which names its records. */
+  readonly writes: readonly Call[];
   /** The number of its program's pending timers. Each timer keeps its work in memory. */
   timers(): number;
   /** When the machine last called a service. */
@@ -122,7 +120,8 @@ export function createMachine({
   let frozenUntilMs = 0;
   const stops: number[] = [];
   const thaws: number[] = [];
-  const badCalls: Machine['badCalls'][number][] = [];
+  const badCalls: Call[] = [];
+  const writes: Call[] = [];
   /** The pending timers, with the time at which each was set. */
   const timers = new Map<() => void, number>();
   const killed = Promise.withResolvers<undefined>();
@@ -196,6 +195,7 @@ export function createMachine({
       calledAtMs = time.nowMs();
       const end = endOf();
       const record = { what, atMs: time.nowMs(), arrivesAtMs: time.nowMs() };
+      if (what.startsWith('the ')) writes.push(record);
       if (end !== 'answered') {
         badCalls.push(record);
         tell(() => `${name}: ${what} ${ends[end]}`);
@@ -235,6 +235,7 @@ export function createMachine({
     stops,
     thaws,
     badCalls,
+    writes,
     timers: () => [...timers.values()].filter((setAtMs) => time.nowMs() - setAtMs >= callMs).length,
     calledAtMs: () => calledAtMs,
     kill() {
@@ -264,7 +265,11 @@ export function createMachine({
         name,
         typeof member === 'function'
           ? (...args: unknown[]) =>
-              call(`a call of ${name}`, () => Reflect.apply(member, port, args), failure)
+              call(
+                name === 'put' ? `the write of ${args[0]}` : `a call of ${name}`,
+                () => Reflect.apply(member, port, args),
+                failure,
+              )
           : member,
       ]);
       return Object.fromEntries(calls) as Port;

@@ -1,11 +1,12 @@
 import type { CoordinationStore, WatchRecord } from '../../core/coordination.ts';
-import { textOf } from '../../core/errors.ts';
+import { ToolkitError, textOf } from '../../core/errors.ts';
 import type { Log, System } from '../../core/ports.ts';
 import { withTimeout } from '../../core/time.ts';
 import {
   type Directive,
   type DirectivesRecord,
   directivesIn,
+  effectiveWithinMs,
   noDirective,
   rereadMs,
 } from './decide.ts';
@@ -23,6 +24,9 @@ type FollowParts = {
   readonly log: Log;
 };
 
+/** By both clocks: one stops in a freeze, the other can be set back. */
+type Instant = { readonly nowMs: number; readonly monotonicMs: number };
+
 const readTimeoutMs = 5_000;
 /** A listener can stop responding without an error, so a busy worker also reads this often. */
 const checkListenerMs = 60_000;
@@ -30,7 +34,7 @@ const checkListenerMs = 60_000;
 /**
  * One process's copy of the directives, shared by all its subscriptions. A pull keeps the copy
  * current with a listener. A receiver, which may have no CPU between requests, reads it in a
- * request. While the store is unavailable, the last copy applies.
+ * request. After a failed read, `of` gives the last copy.
  */
 export interface FollowedDirectives {
   /** The directive of a subscription, by its short name. */
@@ -46,13 +50,17 @@ export interface FollowedDirectives {
   check(): Promise<void> | undefined;
   /** Whether the last read has failed. */
   hasFailed(): boolean;
+  /** Whether a read has ever reached a database. */
+  wasRead(): boolean;
+  /** Whether reads have failed or hung for so long that a directive may have taken effect unseen. */
+  isStale(): boolean;
   /** Keeps the copy current until a long request has ended. No read outlives the request. */
   during<T>(request: Promise<T>): Promise<T>;
   /**
-   * Waits for a read if one is under way, or the last one has failed.
-   * @returns how many reads in a row have failed
+   * Reads the record if the copy is old, or the last read has failed.
+   * @returns `undefined` if the copy is current; otherwise a read, which may reject with STORE_UNAVAILABLE
    */
-  confirm(): Promise<number>;
+  confirm(): Promise<void> | undefined;
   /**
    * Calls `listener` after each change of the copy.
    * @param isWatching keeps a listener on the store open, from the next read on
@@ -71,11 +79,12 @@ export function followDirectives({
   const listeners = new Set<() => void>();
   let record: DirectivesRecord | undefined;
   let directives = directivesIn(undefined);
-  /** When the record was read, by both clocks: one stops in a freeze, the other can be set back. */
-  let readAt: { readonly nowMs: number; readonly monotonicMs: number } | undefined;
+  /** When the last successful read began. */
+  let readAt: Instant | undefined;
   let reading: Promise<void> | undefined;
-  /** How many reads in a row have failed. */
-  let failures = 0;
+  /** Set while the last read has failed. */
+  let failure: { readonly at: Instant; readonly reason: string } | undefined;
+  let wasRead = false;
   let changes = 0;
   let watchers = 0;
   let stopWatch: (() => void) | undefined;
@@ -89,10 +98,10 @@ export function followDirectives({
     for (const listener of listeners) listener();
   };
 
-  const isOlderThan = (ms: number): boolean =>
-    !readAt ||
-    clock.monotonicMs() - readAt.monotonicMs >= ms ||
-    Math.abs(clock.nowMs() - readAt.nowMs) >= ms;
+  const now = (): Instant => ({ nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() });
+  const isOlderThan = (ms: number, at = readAt): boolean =>
+    !at || clock.monotonicMs() - at.monotonicMs >= ms || Math.abs(clock.nowMs() - at.nowMs) >= ms;
+  const isCurrent = () => !failure && !isOlderThan(stopWatch ? checkListenerMs : rereadMs);
 
   const watchIn = ({ watchRelayLease }: DirectiveSource): void => {
     if (watchers === 0 || stopWatch || cancelRewatch || !watchRelayLease) return;
@@ -124,22 +133,24 @@ export function followDirectives({
     const stored = await (source?.relayLeases && directivesRecord.get(source.relayLeases));
     // A change that arrived during the read may be the newer one.
     if (changes === before || (stored?.record.rev ?? 0) > (record?.rev ?? 0)) adopt(stored?.record);
+    wasRead ||= source?.relayLeases !== undefined;
     if (source) watchIn(source);
   };
 
   const read = (): Promise<void> => {
     if (reading !== undefined) return reading;
-    const begun = { nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
+    const begun = now();
     reading = withTimeout(clock, readTimeoutMs, 'get', readNow())
       .then(
         () => {
-          failures = 0;
+          failure = undefined;
           readAt = begun;
         },
         (error: unknown) => {
-          log.debug({ reason: textOf(error) }, 'paused subscriptions not read');
-          failures += 1;
-          readAt = { nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() };
+          failure = { at: now(), reason: textOf(error) };
+          log.debug({ reason: failure.reason }, 'paused subscriptions not read');
+          // The listener may have stopped too. The next successful read opens a new one.
+          unwatch();
           watchSoon();
         },
       )
@@ -150,19 +161,34 @@ export function followDirectives({
   };
 
   const check = (): Promise<void> | undefined => {
-    if (!isOlderThan(stopWatch ? checkListenerMs : rereadMs)) return undefined;
+    if (failure ? !isOlderThan(rereadMs, failure.at) : isCurrent()) return undefined;
     // After an idle period, an old failure says nothing about the store.
-    const isOutage = failures > 0 && !isOlderThan(2 * rereadMs);
+    const isOutage = failure && !isOlderThan(2 * rereadMs, failure.at);
     const ended = read();
     return stopWatch || isOutage ? undefined : ended;
   };
+
+  const confirm = (): Promise<void> | undefined =>
+    isCurrent()
+      ? undefined
+      : read().then(() => {
+          // A read that began before a freeze returns an old copy.
+          if (!failure) return confirm();
+          throw new ToolkitError(
+            'STORE_UNAVAILABLE',
+            `could not check the database for a pause, an erasure or a replay: ${failure.reason}`,
+          );
+        });
 
   return {
     of: (name: string): Directive => directives.get(name) ?? noDirective,
     collection: async () => (await store())?.relayLeases,
     read: (): Promise<void> => reading?.then(read) ?? read(),
     check,
-    hasFailed: (): boolean => failures > 0,
+    hasFailed: (): boolean => failure !== undefined,
+    wasRead: (): boolean => wasRead,
+    isStale: (): boolean =>
+      !stopWatch && (failure ?? reading) !== undefined && isOlderThan(effectiveWithinMs),
     async during<T>(request: Promise<T>): Promise<T> {
       let checking: Promise<void> | undefined;
       const poll = (): void => {
@@ -178,11 +204,7 @@ export function followDirectives({
         await checking;
       }
     },
-    async confirm(): Promise<number> {
-      await reading;
-      if (failures > 0) await read();
-      return failures;
-    },
+    confirm,
     onChange(listener: () => void, isWatching: boolean): () => void {
       listeners.add(listener);
       watchers += Number(isWatching);

@@ -36,6 +36,8 @@ export type SubscriptionCoverage = {
   readonly horizonMs: number;
   /** The subscription existed at this instant. */
   readonly existedMs: number;
+  /** When the first `subscribe` recorded the subscription, before it resolved. */
+  readonly beganMs: number;
   /**
    * Whether `subscribe` created the subscription just before `existedMs`, so that there is no
    * earlier backlog.
@@ -68,8 +70,8 @@ const outlookAfterLoss = ({ isCertain }: Loss): MissingMessageOutlook =>
  */
 export const creationWaitMs = 3_000;
 /**
- * Such a message is marked as published within this time; a later mark is that of a relay or a
- * release.
+ * A message that needs no retry, relay or release is published within this time of its numbering.
+ * It also covers the difference between two clocks.
  */
 export const creationLagMs = 10_000;
 
@@ -250,21 +252,14 @@ function decidePublished(
 }
 
 /**
- * Whether a message that was published around the creation of the subscription has had its time to
- * arrive.
+ * Whether a message that was published while `subscribe` created the subscription has had its time
+ * to arrive. A message with a later mark may have been published after `subscribe` had resolved.
  */
-function wasMissedAtCreation(
+const wasMissedAtCreation = (
   writtenAtMs: number,
-  { isCreated, existedMs, handledMs, nowMs, receivingMs, waitingMs }: SubscriptionCoverage,
-): boolean {
-  if (!isCreated || writtenAtMs > existedMs + creationLagMs) return false;
-  // The predecessor has arrived, so the message is probably on its way.
-  if (handledMs !== undefined && writtenAtMs > existedMs) return false;
-  return (
-    Math.max(receivingMs, waitingMs) >= creationWaitMs &&
-    (writtenAtMs <= existedMs || nowMs - writtenAtMs >= creationWaitMs)
-  );
-}
+  { isCreated, beganMs, receivingMs, waitingMs }: SubscriptionCoverage,
+): boolean =>
+  isCreated && writtenAtMs <= beganMs && Math.max(receivingMs, waitingMs) >= creationWaitMs;
 
 /** Whether an undecided message may be given up within `creationWaitMs`. */
 export const isJustCreated = ({ isCreated, existedMs, nowMs }: SubscriptionCoverage): boolean =>

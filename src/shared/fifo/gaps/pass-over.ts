@@ -163,6 +163,7 @@ export function createPassOver(
         ? await evidenceOf(gap, cursor)
         : { joins: false, handledMs: undefined }),
       existedMs,
+      beganMs: earliest('beganMs'),
       quietMs: outsidePauseMs(quietMs, directive(), nowMs),
       nowMs,
       waitingMs,

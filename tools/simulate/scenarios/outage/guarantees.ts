@@ -2,8 +2,9 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
+import type { Machine } from '../../engine/machine.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
-import { wasTroubled } from '../retries/outcome.ts';
 import { commandOf, type Effect, effectsOf, type Outcome, type Run } from './outcome.ts';
 import { type Act, healthyAtMs, type Item } from './plan.ts';
 
@@ -59,19 +60,28 @@ function onceEach(outcome: Outcome) {
   });
 }
 
-/** Whether the replay of a stream may leave out messages that had been handled. */
-const mayOmit = (outcome: Outcome, stream: string | undefined): boolean =>
-  outcome.plan.setup.retainedFromMs > 0 ||
-  commandOf(outcome, 'cancelReplay') !== undefined ||
-  outcome.plan.items.some(
-    (item) =>
-      item.stream === stream &&
-      (item.delayMs || (commandOf(outcome, 'replay') && isErased(outcome, item))),
+/** Whether the replay of a stream may leave out a message that had been handled. */
+function mayOmit(outcome: Outcome, { id }: Effect): boolean {
+  const item = outcome.plan.items.find((one) => one.id === id);
+  const publishedAtMs = outcome.published.find((one) => one.id === id)?.atMs ?? 0;
+  return (
+    publishedAtMs < replayedFromMs(outcome) ||
+    excused('notRetained', publishedAtMs < outcome.plan.setup.retainedFromMs) ||
+    (item !== undefined && isErased(outcome, item))
   );
+}
 
-const hasGap = (seqs: readonly number[]): boolean =>
-  seqs.at(-1) !== Math.max(...seqs) ||
-  pairsOf(seqs).some(([before, after]) => seqs.some((seq) => seq > before && seq < after));
+/** Whether a stream has passed a handled message in a replay, other than by a cancellation. */
+function hasGap(outcome: Outcome, effects: readonly Effect[]): boolean {
+  const cancelledAtMs = commandOf(outcome, 'cancelReplay')?.beganAtMs;
+  return effects.some(({ seq }, index) => {
+    const { seq: nextSeq = Infinity, beganAtMs = Infinity } = effects[index + 1] ?? {};
+    if (cancelledAtMs !== undefined && beganAtMs >= cancelledAtMs) return false;
+    const isPassed = (one: Effect, at: number) =>
+      one.seq > seq && one.seq < nextSeq && (at > index || !mayOmit(outcome, one));
+    return effects.some(isPassed);
+  });
+}
 
 /** A stream goes back only in a replay, and then runs all its later messages again. */
 function inOrder(outcome: Outcome) {
@@ -91,9 +101,7 @@ function inOrder(outcome: Outcome) {
     each([...streams], ([stream, all]) => {
       const seqs = all.map(({ seq }) => seq);
       const back = pairsOf(all).filter(([before, after]) => after.seq < before.seq);
-      const isWrong =
-        back.length > (replay?.tries ?? 0) ||
-        (!excused('omittedFromReplay', mayOmit(outcome, stream)) && hasGap(seqs));
+      const isWrong = back.length > (replay?.tries ?? 0) || hasGap(outcome, all);
       return isWrong && `stream ${stream} was handled in the order ${seqs}`;
     }),
     each(
@@ -117,12 +125,34 @@ const recovered = (aim: Outcome['plan']['setup']['aim'], outcome: Outcome) =>
     ? together(onceEach(outcome), inOrder(outcome), nothingLeft(outcome))
     : together();
 
-/** Whether its worker may have been unable to read the database just before a run. */
-export const wasCutOff = ({ machine, beganAtMs }: Pick<Run, 'machine' | 'beganAtMs'>): boolean =>
-  excused('staleDirectives', wasTroubled(machine, beganAtMs - 2 * effectiveMs, beganAtMs)) ||
+/** Whether a worker of the previous release failed to read the directives, and so kept its last copy. */
+export const keptStaleCopy = (
+  { library, badCalls }: Machine,
+  fromMs: number,
+  untilMs: number,
+): boolean =>
+  excused(
+    'staleInPreviousRelease',
+    library !== currentLibrary &&
+      badCalls.some(
+        ({ what, atMs }) =>
+          what.includes('ptk-directives') &&
+          atMs - startMs >= fromMs - 2 * effectiveMs &&
+          atMs - startMs <= untilMs,
+      ),
+  );
+
+/** Whether a worker may have begun a run without knowing of a command. */
+export const mayNotHaveKnown = ({
+  machine,
+  beganAtMs,
+}: Pick<Run, 'machine' | 'beganAtMs'>): boolean =>
+  keptStaleCopy(machine, beganAtMs, beganAtMs) ||
   excused(
     'frozenBeforeStart',
-    machine.thaws.some((atMs) => Math.abs(atMs - startMs - beganAtMs) <= effectiveMs),
+    machine.thaws.some(
+      (atMs) => atMs - startMs <= beganAtMs && beganAtMs <= atMs - startMs + effectiveMs,
+    ),
   );
 
 function pauseHolds(outcome: Outcome) {
@@ -135,7 +165,7 @@ function pauseHolds(outcome: Outcome) {
       outcome.runs,
       (run) =>
         isPaused(run.beganAtMs) &&
-        !wasCutOff(run) &&
+        !mayNotHaveKnown(run) &&
         `${run.machine.name} began ${run.id} ${run.beganAtMs - paused.doneAtMs} ms into the pause`,
     ),
     // A wake-up must not be rejected during a pause, because a queue drops a task that keeps
@@ -176,7 +206,7 @@ const effectsAfter = (outcome: Outcome, kind: Act['kind']): Effect[] =>
     (effect) =>
       effect.beganAtMs >
         (commandOf(outcome, kind)?.doneAtMs ?? Number.POSITIVE_INFINITY) + effectiveMs &&
-      !wasCutOff(effect),
+      !mayNotHaveKnown(effect),
   );
 
 /** Stored work does not run ahead of the replay, and then again within it. */
@@ -215,17 +245,8 @@ function staysRemoved(outcome: Outcome) {
     plan.items.filter((item) => discarded.has(item.id) || isErased(outcome, item)),
     ({ id }) => {
       const later = runs.filter((run) => run.id === id && run.beganAtMs > doneAtMs);
-      if (later.some((run) => !wasCutOff(run))) return `${id} ran after it was removed`;
-      // A worker that cannot read the removal may create the dead letter without running the
-      // handler.
-      const mayHaveMissed = outcome.machines.some((machine) =>
-        wasTroubled(machine, doneAtMs - 2 * effectiveMs, Number.POSITIVE_INFINITY),
-      );
-      return (
-        !excused('missedRemoval', mayHaveMissed) &&
-        letters.some((letter) => letter.id === id) &&
-        `${id} is a dead letter again`
-      );
+      if (later.some((run) => !mayNotHaveKnown(run))) return `${id} ran after it was removed`;
+      return letters.some((letter) => letter.id === id) && `${id} is a dead letter again`;
     },
   );
 }

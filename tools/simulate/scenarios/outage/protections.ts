@@ -40,6 +40,7 @@ export const outageProtections: readonly Protection[] = [
     bug: rewrite('$_ ?? $sequence', '$sequence'),
   },
   { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
+  { name: 'no message passes a worker that cannot read the directives', bug: remove },
   { name: 'a run ends when a replay begins', bug: remove },
   {
     name: 'a replay includes a delayed message by its publish time',

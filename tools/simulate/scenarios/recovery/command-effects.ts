@@ -1,7 +1,7 @@
 import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
+import { effectiveMs, keptStaleCopy, mayNotHaveKnown } from '../outage/guarantees.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import {
   about,
@@ -55,7 +55,9 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
     standings.find(({ atMs, isPaused }) => atMs >= beganAtMs && !isPaused)?.atMs ?? never;
   const run = runs.find(
     (one) =>
-      one.beganAtMs > endedAtMs + effectiveMs && one.beganAtMs < resumedAtMs && !wasCutOff(one),
+      one.beganAtMs > endedAtMs + effectiveMs &&
+      one.beganAtMs < resumedAtMs &&
+      !mayNotHaveKnown(one),
   );
   return isConfirmed && run && `${run.id} began at ${run.beganAtMs} ms`;
 };
@@ -224,10 +226,9 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   const death = about(outcome.letters, id).find(
     ({ state, atMs }) => state === 'dead' && atMs > fromMs,
   );
-  // "A worker that cannot read the database" may store the dead letter again (docs/internals/verification.md).
   if (death)
     return (
-      !outcome.machines.some((machine) => wasCutOff({ machine, beganAtMs: death.atMs })) &&
+      !outcome.machines.some((machine) => mayNotHaveKnown({ machine, beganAtMs: death.atMs })) &&
       `${id} became a dead letter again at ${death.atMs} ms`
     );
   // A copy that arrives before the command is in effect stores the dead letter again. "A later
@@ -237,14 +238,14 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
       ({ state, atMs }) => ['retrying', 'held'].includes(state) && atMs > command.endedAtMs,
     ) ?? {};
   const run = about(outcome.runs, id).find(
-    (one) => one.beganAtMs > fromMs && one.beganAtMs < untilMs && !wasCutOff(one),
+    (one) => one.beganAtMs > fromMs && one.beganAtMs < untilMs && !mayNotHaveKnown(one),
   );
   return run !== undefined && `${id} ran at ${run.beganAtMs} ms`;
 };
 
 /** The messages that were handled before a replay run again, as does the dead letter for which it was advised. */
 const isReplayed: MessageCheck = (outcome, command, id) => {
-  const { plan, effects, machines } = outcome;
+  const { plan, effects } = outcome;
   // A replay reopens only what was finished before its request (docs/internals/protocol.md 11.4).
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
@@ -269,13 +270,11 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   const isEnded = commandsOf(outcome, 'cancelReplay', 'replay').some(
     (other) => other !== command && (other.endedAtMs >= command.beganAtMs || other.end !== 'done'),
   );
-  // "A worker that cannot read the command may ack a message without replaying it" (docs/internals/verification.md).
-  const mayBeMissed = machines.some((machine) =>
-    wasTroubled(machine, command.beganAtMs, command.endedAtMs + effectiveMs),
-  );
   return (
     !isEnded &&
-    !excused('missedReplay', mayBeMissed) &&
+    !outcome.machines.some((machine) =>
+      keptStaleCopy(machine, command.beganAtMs, command.endedAtMs + effectiveMs),
+    ) &&
     !isOverruled(outcome, command, id, 'skip') &&
     `${id} was not replayed${isNamed ? `, as advised for its dead letter (${command.advice?.letter?.reason})` : ''}`
   );

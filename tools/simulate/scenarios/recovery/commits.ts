@@ -1,7 +1,7 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
+import { effectiveMs, mayNotHaveKnown } from '../outage/guarantees.ts';
 import {
   about,
   acceptedConflicts,
@@ -54,10 +54,10 @@ export const commitsOncePerReplay = (outcome: Outcome): Checked =>
     const permits = [...replayPermits(outcome, item), ...conflictPermits(outcome, item)];
     for (const [before, after] of pairsOf(commits)) {
       if (mayBeRepeated(outcome, before)) continue;
-      // A worker that cannot read the database keeps its last copy of the directives (protocol.md 11.1).
+
       const index = permits.findIndex(
         ({ fromMs, untilMs }) =>
-          fromMs <= after.beganAtMs && (before.claimedAtMs <= untilMs || wasCutOff(before)),
+          fromMs <= after.beganAtMs && (before.claimedAtMs <= untilMs || mayNotHaveKnown(before)),
       );
       if (index < 0)
         return `${item.id} committed in runs from ${before.beganAtMs} and ${after.beganAtMs} ms, with no replay of its own between them`;

@@ -1,5 +1,5 @@
 import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
-import { mishapsIn } from '../../checks/attempts.ts';
+import { unreleasedClaimsOf } from '../../checks/attempts.ts';
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
@@ -127,11 +127,15 @@ export function faultOfLetter(
     limitOf(delivery) === 1 &&
     runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
   const failures = failuresOf(outcome, delivery) + Number(excused('abandonedByClose', isAbandoned));
-  // A claim counts as an attempt if its process is stopped, or cannot release the claim.
+  const claim = {
+    consumer: delivery.subscriber.name,
+    key: delivery.id,
+    stream: delivery.item.stream,
+  };
   const publishedAtMs = outcome.publishedAtMs.get(delivery.id) ?? 0;
   const mishaps = countsExactly(outcome)
     ? 0
-    : excused('unreleasedClaim', mishapsIn(outcome.machines, publishedAtMs, letter.atMs));
+    : unreleasedClaimsOf(outcome, claim, publishedAtMs, letter.atMs);
   if (letter.reason === 'attempts' && failures + mishaps >= limitOf(delivery)) return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }

@@ -1,4 +1,5 @@
-import { mishapsIn } from '../../checks/attempts.ts';
+import { attribute } from '../../../../src/shared/core/message.ts';
+import { unreleasedClaimsOf } from '../../checks/attempts.ts';
 import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
@@ -38,12 +39,6 @@ const hasEnded = (outcome: Outcome, delivery: Delivery): boolean =>
   outcome.effects.some(isOf(delivery)) ||
   lettersOf(outcome, delivery).some(({ action }) => action === 'discard');
 
-/**
- * An earlier message that leaves the outbox within this time after `subscribe` has created a
- * subscription counts as published before the creation (protocol 4.13).
- */
-const creationLagMs = 10_000;
-
 /** Whether a dead letter's reason is unjustified, because the message could have been handled. */
 function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Letter): boolean {
   const { plan, unblockings, subscribedAtMs, publications } = outcome;
@@ -52,8 +47,17 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
     const unsuccessful = outcome.runs.filter(
       (run) => run.id === id && run.subscriber.name === subscription && run.end !== 'returned',
     );
-    const publishedAtMs = publications.find((one) => one.id === id)?.atMs ?? 0;
-    const mishaps = excused('unreleasedClaim', mishapsIn(outcome.machines, publishedAtMs, atMs));
+    const {
+      atMs: fromMs = 0,
+      stream,
+      attributes,
+    } = publications.find((one) => one.id === id) ?? {};
+    const claim = {
+      consumer: consumer ?? subscription,
+      key: attributes?.[attribute.key] ?? id,
+      stream,
+    };
+    const mishaps = unreleasedClaimsOf(outcome, claim, fromMs, atMs);
     return unsuccessful.length + mishaps < plan.setup.maxAttempts;
   }
   const copies = publications.filter((one) => one.id === id);
@@ -81,13 +85,7 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
   )
     return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
-  const lagMs = excused(
-    'publishedJustAfterCreation',
-    late?.by === 'subscribe' && wasUnderWayAt(sinceMs),
-  )
-    ? creationLagMs
-    : 0;
-  return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs + lagMs;
+  return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs;
 }
 
 /**
