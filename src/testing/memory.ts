@@ -120,9 +120,10 @@ export function memoryFifoStore(
     },
     lowest: async (consumer, stream) => lowestOf(consumer, stream),
     lowestFrom: async (place) => lowestOf(place.consumer, place.stream, place),
-    async postpone(place, dueAtMs) {
+    async postpone(place, dueAtMs, seen) {
       const parked = park.get(keyOf(place));
-      if (parked) park.set(keyOf(place), { ...parked, dueAtMs });
+      if (parked && (seen === undefined || seen === versionOf(parked)))
+        park.set(keyOf(place), { ...parked, dueAtMs });
     },
     waiting: async (consumer, stream) =>
       [...park.values()].filter(

@@ -1,6 +1,6 @@
 import type { DeliveryContext, Verdict } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
-import type { Stored } from '../core/ports.ts';
+import type { Stored, Version } from '../core/ports.ts';
 import type { Formatted } from '../core/records.ts';
 import type { KeyedWork } from '../dedup/run.ts';
 import type { Outcome } from '../execution/job.ts';
@@ -52,6 +52,8 @@ export type StreamItem = Positioned & {
 export type Lowest = Positioned & {
   readonly cursor: Stored<Cursor> | undefined;
   readonly parkedAtMs: number;
+  /** As of the read of `cursor`. */
+  readonly parkedVersion: Version | undefined;
 };
 
 /** The lowest parked message of a stream that is due. */

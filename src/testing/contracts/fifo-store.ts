@@ -244,6 +244,19 @@ export function fifoStoreContract(
     assert.equal(await store.lowest(consumer, 's'), undefined);
   });
 
+  test('postpone with a version has no effect after another postpone', async () => {
+    const { store, consumer, key, at } = await begin();
+    const seen = async () => (await store.look(key, at(8))).parkedVersion;
+    const dueCount = async () => (await Array.fromAsync(store.due(consumer, 10_000))).length;
+    await store.park(parkedAt(at(8)));
+    const first = await seen();
+    await store.postpone(at(8), 5_000);
+    await store.postpone(at(8), 70_000, first);
+    assert.equal(await dueCount(), 1);
+    await store.postpone(at(8), 70_000, await seen());
+    assert.equal(await dueCount(), 0);
+  });
+
   test('unpark with a version keeps a message that was parked again after that version was read', async () => {
     const { store, consumer, key, at } = await begin();
     const seen = async () => (await store.look(key, at(8))).parkedVersion;

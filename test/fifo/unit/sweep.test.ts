@@ -215,6 +215,27 @@ describe('a sweep', () => {
     expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
   });
 
+  test('continues a resumed stream although its postponement is written late', async () => {
+    const { system, process, store, commands, deadLetters } = fifoProcesses('park');
+    const handle = recording(new Error('poison'));
+    const options = { maxAttempts: 1 };
+    await process({ options })(handle)(numbered(1), context());
+    await system.time.advance(60_000);
+    const late: Parameters<typeof store.postpone>[] = [];
+    const postpone: typeof store.postpone = async (...write) => {
+      if (write[1] <= system.clock.nowMs() + 60_000) return store.postpone(...write);
+      late.push(write);
+      throw new Error('no answer');
+    };
+    const parts = { consumer: 'c', system, log: silentLog, early: 'park', options } as const;
+    const worker = connectFifo({ ...parts, deadLetters, store: { ...store, postpone } })(handle);
+    await worker.sweep().catch(() => {});
+    await commands().resume('s');
+    expect(late).toHaveLength(1);
+    for (const write of late) await store.postpone(...write);
+    expect(await worker.sweep()).toEqual({ ...nothing, run: 1 });
+  });
+
   test('counts a handler failure as an attempt, and continues with other streams', async () => {
     const { system, process, cursor, parked } = await withUndrainedMessages();
     const handle = recording(new Error('down'));

@@ -136,6 +136,11 @@ const broken: Broken<FifoStore>[] = [
     ({ unpark }) => ({ unpark: (place) => unpark(place) }),
   ],
   [
+    'postpone ignores its precondition',
+    'postpone with a version has no effect after another postpone',
+    ({ postpone }) => ({ postpone: (place, dueAtMs) => postpone(place, dueAtMs) }),
+  ],
+  [
     'postpone has no effect',
     'due lists a consumer’s streams whose lowest parked message is due, and can resume after a given stream',
     () => ({ postpone: async () => {} }),

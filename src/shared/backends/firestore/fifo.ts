@@ -203,8 +203,13 @@ export function firestoreFifoStore(
         .select('consumer', 'stream', 'epoch', 'seq', 'parkedAt');
       return recordsIn<Parked>(await withStoreErrors(() => runQuery(lowest)))[0]?.record;
     },
-    async postpone(place, dueAtMs) {
-      await unlessConflict(() => documentOf(place).update({ dueAt: new Date(dueAtMs) }));
+    async postpone(place, dueAtMs, seen) {
+      const [document, fields] = [documentOf(place), { dueAt: new Date(dueAtMs) }];
+      await unlessConflict(() =>
+        seen === undefined
+          ? document.update(fields)
+          : document.update(fields, unchangedSince(db, seen)),
+      );
     },
     async lowestFrom({ consumer, stream, epoch, seq }) {
       const first = ofStream(consumer, stream).startAt(epoch, seq).limit(1).select('epoch', 'seq');

@@ -84,6 +84,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   const cursorsUnparking = (unpark: CursorWrite['unpark']) =>
     recordStoreOver(server, cursors, (write) => putCursor({ ...write, unpark }));
   const records = cursorsUnparking([]);
+  const hasVersion = (seen: string | undefined) =>
+    seen === undefined ? always : sql`t.version::text = ${seen}`;
 
   /**
    * The lowest parked message of each stream after `after`. It jumps from stream to stream, so a
@@ -178,8 +180,9 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     },
 
     async unpark(place, seen) {
-      const isSeen = seen === undefined ? always : sql`t.version::text = ${seen}`;
-      await run(parked.remove([parkedId(place)], sql`${isSeen} AND ${defaultLockTimeout}`));
+      await run(
+        parked.remove([parkedId(place)], sql`${hasVersion(seen)} AND ${defaultLockTimeout}`),
+      );
     },
 
     look: (cursorKey, place) => look(parked, cursorKey, place),
@@ -215,9 +218,9 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       return found && placeOf(found.record);
     },
 
-    async postpone(place, dueAtMs) {
+    async postpone(place, dueAtMs, seen) {
       await run(sql`UPDATE ${parked.name} t SET due_at = ${instant(dueAtMs)}, version = ${newVersion()}::uuid
-        WHERE ${hasId([parkedId(place)])} AND ${defaultLockTimeout} AND ${durably}`);
+        WHERE ${hasId([parkedId(place)])} AND ${hasVersion(seen)} AND ${defaultLockTimeout} AND ${durably}`);
     },
 
     waiting: (consumer, stream) => parked.count(inStream(consumer, stream)),
