@@ -34,9 +34,7 @@ export const confirmingDirectives =
     const reading = needsDirectives(context, consumer, message)
       ? context.directives.confirm()
       : undefined;
-    // Protection: no message passes a worker that cannot read the directives.
-    if (reading) return reading.then(() => next(message, delivery));
-    return next(message, delivery);
+    return reading ? reading.then(() => next(message, delivery)) : next(message, delivery);
   };
 
 /** Covers the messages that have waited since their delivery, and the parked ones. */

@@ -33,7 +33,14 @@ async function receiverWith(options: Pick<ReceiveOptions, 'onOutage' | 'fifo'>, 
       () => 'nack',
     );
   };
-  return { settled: service.settled, advance: service.advance, reads, started, push };
+  return {
+    operator: service.start().ptk,
+    settled: service.settled,
+    advance: service.advance,
+    reads,
+    started,
+    push,
+  };
 }
 
 test('messages wait for as long as the directives cannot be read', async () => {
@@ -55,6 +62,14 @@ test("with onOutage: 'open', a message runs although the directives cannot be re
   reads.fail = true;
   await advance(11_000);
   expect([await settled(push('second')), started]).toEqual(['ack', ['first', 'second']]);
+});
+
+test("with onOutage: 'open', an idle receiver reads a pause before its next message", async () => {
+  const { operator, started, push, settled, advance } = await receiverWith({ onOutage: 'open' });
+  await settled(push('first'));
+  await settled(operator.subscriptions.pause('orders'));
+  await advance(11_000);
+  expect([await settled(push('second')), started]).toEqual(['nack', ['first']]);
 });
 
 test.each([

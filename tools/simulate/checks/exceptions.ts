@@ -28,7 +28,6 @@ export const exceptions = {
   copyOfDeadLetter: 'A copy of a dead letter runs after later messages of its ordering key',
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
-  slowPrefetch: 'The same, for a fault while a stream waits for its prefetch before it commits',
   unreadSubscription:
     'The default back-off does not apply until the process has read its subscription',
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',

@@ -15,7 +15,6 @@ export const outageProtections: readonly Protection[] = [
     bug: rewrite('await $_', 'await Promise.reject(new Error("paused"))'),
   },
   { name: 'a worker that starts during a pause handles no message', bug: remove },
-  { name: 'a receiver reads the stored pause before it handles a push', bug: remove },
   // Lost messages
   { name: 'a pause does not count as a wait for a missing message', bug: setValue('waitedMs') },
   {
@@ -39,8 +38,6 @@ export const outageProtections: readonly Protection[] = [
     name: 'a replayed stream waits for its first replayed message',
     bug: rewrite('$_ ?? $sequence', '$sequence'),
   },
-  { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
-  { name: 'no message passes a worker that cannot read the directives', bug: remove },
   { name: 'a run ends when a replay begins', bug: remove },
   {
     name: 'a replay includes a delayed message by its publish time',

@@ -41,13 +41,8 @@ function mayBeUnrecorded(run: Run): boolean {
       ? arrivesAtMs - startMs
       : [],
   );
-  return (
-    excused('unrecordedWait', wasTroubled(machine, beganAtMs, endedAtMs + recordedMs)) ||
-    excused(
-      'slowPrefetch',
-      wasTroubled(machine, beganAtMs, Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs),
-    )
-  );
+  const untilMs = Math.max(endedAtMs, ...prefetchEndsMs) + recordedMs;
+  return excused('unrecordedWait', wasTroubled(machine, beganAtMs, untilMs));
 }
 
 /** Whether the process may have received the message before it could read the subscription. */
