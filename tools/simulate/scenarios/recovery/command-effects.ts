@@ -1,6 +1,7 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
+import { effectiveMs, keptStaleCopy, mayNotHaveKnown } from '../outage/guarantees.ts';
 import { wasTroubled } from '../retries/outcome.ts';
 import {
   about,
@@ -54,7 +55,9 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
     standings.find(({ atMs, isPaused }) => atMs >= beganAtMs && !isPaused)?.atMs ?? never;
   const run = runs.find(
     (one) =>
-      one.beganAtMs > endedAtMs + effectiveMs && one.beganAtMs < resumedAtMs && !wasCutOff(one),
+      one.beganAtMs > endedAtMs + effectiveMs &&
+      one.beganAtMs < resumedAtMs &&
+      !mayNotHaveKnown(one),
   );
   return isConfirmed && run && `${run.id} began at ${run.beganAtMs} ms`;
 };
@@ -74,8 +77,12 @@ const isOverruled = (
   ...kinds: CommandKind[]
 ) =>
   mayBeRemoved(outcome, id) ||
-  commandsOf(outcome, ...kinds).some(
-    ({ targets, endedAtMs, end }) => targets.has(id) && (endedAtMs >= beganAtMs || end !== 'done'),
+  excused(
+    'overruledCommand',
+    commandsOf(outcome, ...kinds).some(
+      ({ targets, endedAtMs, end }) =>
+        targets.has(id) && (endedAtMs >= beganAtMs || end !== 'done'),
+    ),
   );
 
 /** "A message that has been handled in the meantime … does not run again" (docs/retries-and-dead-letters.md). */
@@ -145,7 +152,7 @@ function runsDespiteLateWrite(outcome: Outcome, command: Command, id: string): b
 
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
-  if (finishesEarlierRedrive(outcome, command, id)) return false;
+  if (excused('interruptedRedrive', finishesEarlierRedrive(outcome, command, id))) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
@@ -158,20 +165,28 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
-  if (death?.reason === 'conflict' && isOvertaken(outcome, command, id, untilMs)) return false;
+  if (
+    death?.reason === 'conflict' &&
+    excused('overtakenConflict', isOvertaken(outcome, command, id, untilMs))
+  )
+    return false;
   const isSameLetter = death && death.letterId === changes[released]?.letterId;
-  if (isSameLetter && runsDespiteLateWrite(outcome, command, id)) return false;
+  if (isSameLetter && excused('lateDeadLetterWrite', runsDespiteLateWrite(outcome, command, id)))
+    return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
-  if (death?.reason === 'skipped') return false;
+  if (excused('skipOfRedrivenNumber', death?.reason === 'skipped')) return false;
   // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).
   if (
     death &&
-    outcome.machines.some((machine) => wasTroubled(machine, command.beganAtMs, untilMs)) &&
+    excused(
+      'retryWithoutRun',
+      outcome.machines.some((machine) => wasTroubled(machine, command.beganAtMs, untilMs)),
+    ) &&
     !isCalm(outcome.plan)
   )
     return false;
   // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/reference/failures.md).
-  if (death?.reason === 'deliveries') return false;
+  if (excused('retryTakenByPolicy', death?.reason === 'deliveries')) return false;
   return `${id} got no attempt${death ? ` before it became a dead letter again (${death.reason})` : ''}`;
 };
 
@@ -201,17 +216,19 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   if (!first || !isEarlier || copies.length > 0) return false;
   if (
     command.kind === 'discard' &&
-    new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1
+    excused(
+      'discardOfOneLetter',
+      new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1,
+    )
   )
     return false;
   const fromMs = command.endedAtMs + effectiveMs;
   const death = about(outcome.letters, id).find(
     ({ state, atMs }) => state === 'dead' && atMs > fromMs,
   );
-  // "A worker that cannot read the database" may store the dead letter again (docs/internals/verification.md).
   if (death)
     return (
-      !outcome.machines.some((machine) => wasCutOff({ machine, beganAtMs: death.atMs })) &&
+      !outcome.machines.some((machine) => mayNotHaveKnown({ machine, beganAtMs: death.atMs })) &&
       `${id} became a dead letter again at ${death.atMs} ms`
     );
   // A copy that arrives before the command is in effect stores the dead letter again. "A later
@@ -221,35 +238,43 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
       ({ state, atMs }) => ['retrying', 'held'].includes(state) && atMs > command.endedAtMs,
     ) ?? {};
   const run = about(outcome.runs, id).find(
-    (one) => one.beganAtMs > fromMs && one.beganAtMs < untilMs && !wasCutOff(one),
+    (one) => one.beganAtMs > fromMs && one.beganAtMs < untilMs && !mayNotHaveKnown(one),
   );
   return run !== undefined && `${id} ran at ${run.beganAtMs} ms`;
 };
 
 /** The messages that were handled before a replay run again, as does the dead letter for which it was advised. */
 const isReplayed: MessageCheck = (outcome, command, id) => {
-  const { plan, effects, machines } = outcome;
+  const { plan, effects } = outcome;
   // A replay reopens only what was finished before its request (docs/internals/protocol.md 11.4).
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
   if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
-  if (attemptsSince(outcome, id, settledMs).length > 0 || mayBeReplaced(outcome, id)) return false;
+  if (
+    attemptsSince(outcome, id, settledMs).length > 0 ||
+    excused('replacedMessage', mayBeReplaced(outcome, id))
+  )
+    return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
-  if (about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs)) return false;
+  if (
+    excused(
+      'replayTakenByPolicy',
+      about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs),
+    )
+  )
+    return false;
   // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).
   const isLeftOut = ({ leftOut, endedAtMs }: Command) =>
     leftOut.has(id) && endedAtMs >= command.beganAtMs;
-  if (commandsOf(outcome, 'skip').some(isLeftOut)) return false;
+  if (excused('skipInReplay', commandsOf(outcome, 'skip').some(isLeftOut))) return false;
   const isEnded = commandsOf(outcome, 'cancelReplay', 'replay').some(
     (other) => other !== command && (other.endedAtMs >= command.beganAtMs || other.end !== 'done'),
   );
-  // "A worker that cannot read the command may ack a message without replaying it" (docs/internals/verification.md).
-  const mayBeMissed = machines.some((machine) =>
-    wasTroubled(machine, command.beganAtMs, command.endedAtMs + effectiveMs),
-  );
   return (
     !isEnded &&
-    !mayBeMissed &&
+    !outcome.machines.some((machine) =>
+      keptStaleCopy(machine, command.beganAtMs, command.endedAtMs + effectiveMs),
+    ) &&
     !isOverruled(outcome, command, id, 'skip') &&
     `${id} was not replayed${isNamed ? `, as advised for its dead letter (${command.advice?.letter?.reason})` : ''}`
   );
