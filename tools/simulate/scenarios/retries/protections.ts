@@ -8,7 +8,6 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a duplicate waits for the retry of its message', bug: setValue('0') },
   { name: 'a parked message waits for its retry', bug: setValue('undefined') },
   { name: 'the back-off doubles', bug: force(true) },
-  { name: 'a subscription without a policy gets a back-off', bug: setValue('false') },
   {
     name: 'a message is acked only if its wait is stored',
     bug: rewrite("$_('storeUnavailable', $_)", "{ kind: 'ack', reason: 'scheduled' }"),

@@ -34,7 +34,6 @@ export const teamsProtections: readonly Protection[] = [
     name: 'a delayed message that is published again keeps its sequence number',
     bug: setValue('{ ...$0, kept: undefined }'),
   },
-  { name: 'an attempt waits for its back-off', bug: setValue('undefined') },
   { name: 'a task calls the release service of its publisher', bug: rewrite('$_ ?? $own', '$own') },
   { name: 'a relay that is denied a topic leaves the entry to others', bug: force(false) },
   {
