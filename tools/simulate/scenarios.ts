@@ -23,6 +23,7 @@ import { promises as recoveryPromises } from './scenarios/recovery/guarantees.ts
 import { planOf as recoveryPlanOf } from './scenarios/recovery/plan.ts';
 import { simulate as simulateRecovery } from './scenarios/recovery/run.ts';
 import { situations as recoverySituations } from './scenarios/recovery/situations.ts';
+import { withDefaultPolicy } from './scenarios/retries/default-plans.ts';
 import { promises as retriesPromises } from './scenarios/retries/guarantees.ts';
 import { withHazards } from './scenarios/retries/handler-faults.ts';
 import { planOf as retriesPlanOf } from './scenarios/retries/plan.ts';
@@ -32,7 +33,7 @@ import { rolloutPromise } from './scenarios/rollout/guarantees.ts';
 import { pullPlanOf, pushPlanOf } from './scenarios/rollout/plan.ts';
 import { pullSituations, pushSituations } from './scenarios/rollout/situations.ts';
 import { promises as serverlessPromises } from './scenarios/serverless/guarantees.ts';
-import { planOf as serverlessPlanOf } from './scenarios/serverless/plan.ts';
+import { planOf as serverlessPlanOf, withoutWakeUps } from './scenarios/serverless/plan.ts';
 import { simulate as simulateServerless } from './scenarios/serverless/run.ts';
 import { situations as serverlessSituations } from './scenarios/serverless/situations.ts';
 import { promises as servicesPromises } from './scenarios/services/guarantees.ts';
@@ -156,7 +157,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 2,
   }),
   retries: scenario({
-    planOf: (seed) => withHazards(retriesPlanOf(seed)),
+    planOf: (seed) => withDefaultPolicy(withHazards(retriesPlanOf(seed))),
     simulate: simulateRetries,
     promises: retriesPromises,
     situations: retriesSituations,
@@ -164,7 +165,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 1,
   }),
   serverless: scenario({
-    planOf: (seed) => withHazards(serverlessPlanOf(seed)),
+    planOf: (seed) => withoutWakeUps(withDefaultPolicy(withHazards(serverlessPlanOf(seed)))),
     simulate: simulateServerless,
     promises: serverlessPromises,
     situations: serverlessSituations,

@@ -33,7 +33,7 @@ const underPolicy = {
   delivery: 'pull',
   flowControl: 160,
   transaction: false,
-  storesRetries: false,
+  hasRetryOption: false,
   onPoison: 'retry',
   maxDeliveryAttempts: 5,
 } as const;
@@ -91,7 +91,7 @@ const withoutPolicy = {
   delivery: 'pull',
   flowControl: 1_000,
   transaction: false,
-  storesRetries: true,
+  hasRetryOption: true,
   onPoison: 'retry',
   maxDeliveryAttempts: undefined,
 } as const;
@@ -153,7 +153,7 @@ export const storedEarlyMessages: Plan = {
     aim: 'backlog',
     flowControl: 1_000,
     concurrency: 1,
-    storesRetries: true,
+    hasRetryOption: true,
     withoutDatabase: 'open',
     doublingBackOff,
   },

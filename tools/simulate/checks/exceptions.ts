@@ -29,7 +29,7 @@ export const exceptions = {
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
   unreadSubscription:
-    'The default back-off does not apply until the process has read its subscription',
+    'A worker of 0.7.0 has no default back-off until it has read its subscription',
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
   abandonedByClose: 'With one attempt, a handler that `close` abandons uses it',
   duplicateOfDeadLetter: 'The duplicate of a dead letter does not wait for a back-off',
@@ -91,10 +91,6 @@ export const exceptions = {
   waitsForOperator:
     "A stream waits for an operator if it is blocked, or Pub/Sub's policy has taken a message",
   behindFirstAttempts: 'A healthy message waits while first attempts fill a worker',
-  behindUnknownRetries:
-    'Without `retry`, a healthy message waits behind batches that have failed on another worker',
-  failedElsewhere:
-    'Without `retry`, a message that has failed on another worker counts as a first attempt',
   streamAfterKill: 'A stream whose worker was killed counts as a first attempt',
   behindSpreadBacklog: 'A healthy message waits behind a backlog that is spread over many streams',
   redeliveryBackOff: "A message of a killed worker waits for Pub/Sub's back-off",

@@ -22,8 +22,8 @@ import { intersectionOf, type Span, uncoveredMs } from './spans.ts';
 const boundMs = 10_000;
 
 /**
- * The calls whose messages are not known to have failed. Without `retry`, a worker knows only of
- * the failures that it saw. The calls for a stream's backlog are left out, because streams take turns.
+ * The calls whose messages are not known to have failed. The calls for a stream's backlog are left
+ * out, because streams take turns.
  */
 function firstAttemptsOf(outcome: Outcome): Call[] {
   const { plan, runs, calls } = outcome;
@@ -49,14 +49,8 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
     runs.filter(({ result, call }) => result === 'failed' && isRecorded(call)),
     ({ id }) => id,
   );
-  const isKnownToFail = (id: string, { machine, beganAtMs }: Call) =>
-    failures
-      .get(id)
-      ?.some(
-        ({ call }) =>
-          call.beganAtMs < beganAtMs &&
-          !excused('failedElsewhere', !plan.setup.storesRetries && call.machine !== machine),
-      );
+  const isKnownToFail = (id: string, { beganAtMs }: Call) =>
+    failures.get(id)?.some(({ call }) => call.beganAtMs < beganAtMs);
   // A stream whose worker was killed runs again like a first attempt, even after earlier failures.
   const inStreams = new Set(plan.items.flatMap(({ id, stream }) => (stream ? [id] : [])));
   const followsKill = (id: string, { beganAtMs }: Call) => {
@@ -80,23 +74,6 @@ function behindFirstAttempts(outcome: Outcome): Span[] {
     occupiedBy(outcome, outcome.calls, slots),
     occupiedBy(outcome, firstAttemptsOf(outcome), reserved),
   );
-}
-
-/**
- * Without `retry`, the failed messages that a worker takes for first attempts can occupy every slot.
- * With batches they do so while they wait for the calls that retries may use.
- */
-function behindUnknownRetries(outcome: Outcome): Span[] {
-  const { batch, storesRetries } = outcome.plan.setup;
-  if (!batch || storesRetries) return [];
-  const hasRunElsewhere = (id: string, { machine, beganAtMs }: Call) =>
-    outcome.runs.some(
-      (run) => run.id === id && run.call.beganAtMs < beganAtMs && run.call.machine !== machine,
-    );
-  const retries = firstAttemptsOf(outcome).filter((call) =>
-    call.ids.every((id) => hasRunElsewhere(id, call)),
-  );
-  return occupiedBy(outcome, retries, retrySlotsOf(slotsOf(outcome.plan.setup)));
 }
 
 /** The times at which Pub/Sub still withholds a message after the lease of its killed worker. */
@@ -159,7 +136,6 @@ export function checkHealthyWaits(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
   const busy = [
     ...excused('behindFirstAttempts', behindFirstAttempts(outcome)),
-    ...excused('behindUnknownRetries', behindUnknownRetries(outcome)),
     ...excused('behindSpreadBacklog', behindSpreadBacklog(outcome)),
   ];
   const failing = new Set(

@@ -107,7 +107,7 @@ function sharing(choices: Choices): Incident {
 }
 
 /** The retries of more keys or streams hang than there are slots. */
-function retries({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incident {
+function retries({ pick, isBelow }: Choices): Incident {
   const place = pick<(n: number) => Partial<Item>>(
     () => ({}),
     (n) => ({ stream: `f${n}` }),
@@ -120,14 +120,12 @@ function retries({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incid
     ...place(n),
   });
   const hasFollowers = Object.keys(place(1)).length > 0;
-  const storesRetries = delivery === 'push' || 'orderingKey' in place(1) || isBelow(0.6);
   return {
     aim: 'retries',
     forMs: 4 * minute,
     concurrency: pick(1, 2, 5),
-    storesRetries,
-    // A worker learns only from its own runs which redeliveries have failed.
-    workers: storesRetries ? pick(1, 1, 2) : 1,
+    hasRetryOption: isBelow(0.6),
+    workers: pick(1, 1, 2),
     items: [
       ...times(12, (n) => failing(n, `f${n}`, 5_000)),
       ...times(hasFollowers ? 24 : 0, (n) => failing((n % 12) + 1, `g${n}`, 30_000 + n * 2_000)),
@@ -153,7 +151,7 @@ function crashes({ pick, isBelow }: Choices, delivery: Setup['delivery']): Incid
     forMs: 4 * minute,
     concurrency: pick(1, 2, 5),
     maxDeliveryAttempts: 5,
-    storesRetries: false,
+    hasRetryOption: false,
     disasters: hasPoison ? [] : kills(7, 0, pick(14_000, 18_000, 25_000)),
     items: [
       ...times(Number(hasPoison), (): Item => ({ id: 'x1', atMs: 4_990, behaviour: 'crashes' })),
@@ -206,7 +204,7 @@ function busy({ pick }: Choices, delivery: Setup['delivery']): Incident {
     delivery: pick(delivery, 'pull'),
     forMs: 4 * minute,
     concurrency: pick(1, 2, 2, 5),
-    storesRetries: pick(true, false),
+    hasRetryOption: pick(true, false),
     items: [
       ...times(60, (n) => slow(`p${n}`, 5_000, n)),
       ...times(90, (n) => slow(`q${n}`, 5_000 + n * 500, n)),
@@ -222,7 +220,7 @@ function interruptions({ pick }: Choices): Incident {
     aim: 'interruptions',
     forMs: 8 * minute,
     workers: pick(1, 1, 2),
-    storesRetries: pick(true, false),
+    hasRetryOption: pick(true, false),
     items: [
       { id: 'i1', atMs: 5_000, behaviour: 'interrupted', kills: pick(1, 2, 5, 5), ...place },
       ...times(6, (n): Item => ({ id: `p${n}`, atMs: 5_000 + n * 300, behaviour: 'slow' })),

@@ -69,8 +69,8 @@ export interface Setup {
   readonly transaction: boolean;
   /** How many transactions of handlers a worker's pool allows at once; by default any number. */
   readonly connections?: number | undefined;
-  /** With the option `retry`, failed messages are stored. Otherwise Pub/Sub redelivers them. */
-  readonly storesRetries: boolean;
+  /** Whether the workers set `retry`, with a short back-off. */
+  readonly hasRetryOption: boolean;
   readonly onPoison: 'block' | 'retry' | 'divert';
   /** The limit of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;

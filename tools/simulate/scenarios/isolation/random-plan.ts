@@ -34,7 +34,7 @@ export function planOf(seed: number): Plan {
       concurrency: pick(1, 2, 5, 20),
       flowControl: scaledFlowControl,
       transaction: isBelow(0.3),
-      storesRetries: true,
+      hasRetryOption: true,
       onPoison: 'retry',
       maxDeliveryAttempts: undefined,
       ...setup,

@@ -43,7 +43,7 @@ function pushServerOf(receive: Receiver['receive']): PushServer {
 
 export function startWorker(world: World, place: number): Worker {
   const { plan, workers, broker, documents, redis, queue, tell, sinceMs } = world;
-  const { delivery, transaction, concurrency, onPoison, storesRetries } = plan.setup;
+  const { delivery, transaction, concurrency, onPoison, hasRetryOption } = plan.setup;
   const { batch, withoutDatabase, flowControl, connections } = plan.setup;
   const name = `${'ABC'[place]}${workers.filter((one) => one.place === place).length + 1}`;
   const machine = world.startMachine(name, 0);
@@ -70,7 +70,7 @@ export function startWorker(world: World, place: number): Worker {
     transaction,
     concurrency,
     timeoutMs,
-    ...(storesRetries && { retry: { attempts, minMs: 2_000, maxMs: 5_000 } }),
+    ...(hasRetryOption && { retry: { attempts, minMs: 2_000, maxMs: 5_000 } }),
     ...(batch && ({ batch } as object)),
     ...(withoutDatabase === 'open' && { onOutage: 'open' as const }),
     ...(withoutDatabase === 'shadow' && { shadow: true }),

@@ -20,7 +20,7 @@ export type App = Placed & {
 
 /** The options that `subscribe` and `receive` share. */
 export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscriber) {
-  const { transaction, retry, batch, concurrency, perSecond, timeout } = subscriber;
+  const { transaction, retry, batch, concurrency, perSecond, timeout, hasNoOnPoison } = subscriber;
   return {
     topic: 'orders',
     transaction,
@@ -30,7 +30,7 @@ export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscr
     ...(perSecond && { rate: { perSecond } }),
     ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
     dedup: { leaseMs, storeTimeoutMs },
-    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison: 'deadLetter' },
+    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, ...(!hasNoOnPoison && { onPoison: 'deadLetter' }) },
   };
 }
 

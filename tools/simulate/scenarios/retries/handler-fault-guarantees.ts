@@ -13,6 +13,8 @@ import {
   type Outcome,
   type Run,
 } from './outcome.ts';
+import { limitOf } from './policy.ts';
+import { mayLackLimit } from './waiting-guarantees.ts';
 
 /** The crashes that make a message a suspect may count no attempt. */
 const uncountedCrashes = 2;
@@ -125,12 +127,12 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
         const { 0: run, length } = crashes;
         // The cursor blames a crash in a batch on the first message of the stream.
         const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
+        if (!run || mayLackLimit(outcome, run)) return false;
+        const limit = limitOf(run.subscriber, run.stream);
         const most = hasOnlyCrashes(outcome)
-          ? (run?.subscriber.retry?.attempts ?? 1) +
-            uncountedCrashes +
-            Number(excused('crashInStreamBatch', inStreamBatch))
-          : mostCrashes - 1;
-        return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
+          ? limit + uncountedCrashes + Number(excused('crashInStreamBatch', inStreamBatch))
+          : Math.max(mostCrashes - 1, limit + 11);
+        return length > most && `${nameOf(run)} crashed ${length} processes`;
       }),
   },
   {

@@ -10,6 +10,7 @@ import type { Host } from '../../toolkit/ports.ts';
 import { startMs } from '../basic/plan.ts';
 import { isOf, type Run } from './outcome.ts';
 import type { Step, Subscriber } from './plan.ts';
+import { isOfPreviousRelease } from './policy.ts';
 import type { Handling } from './run.ts';
 
 export type Given = {
@@ -174,6 +175,12 @@ export function handlerOf(
       return crash(call);
     }
     if (!step.repeats && call.length === 1) stepsDone.push(run);
+    // The previous release passes a message that it cannot read.
+    if (step.kind === 'unreadable' && !isOfPreviousRelease(run)) {
+      run.isUnreadable = true;
+      const error = new machine.library.ToolkitError('MALFORMED_MESSAGE', 'the body is not JSON');
+      return { end: failureOf(call), error };
+    }
     if (step.kind === 'badWrite' && given.transaction) {
       given.transaction.update(firestore.doc('missing/document'), { id: run.id });
       run.hasBadWrite = true;
@@ -245,8 +252,6 @@ export function handlerOf(
     stopWatching?.();
     finish(call, end);
     if (verdict || end.end === 'returned') return verdict;
-    throw end.end === 'interrupted'
-      ? (error ?? given.signal.reason)
-      : new Error('the handler failed');
+    throw error ?? (end.end === 'interrupted' ? given.signal.reason : new Error('the handler failed'));
   };
 }

@@ -32,6 +32,8 @@ export type Run = Delivery & {
   timedOut?: { readonly isAborted: boolean };
   /** The handler returned, but made a write that fails its commit. */
   hasBadWrite?: true;
+  /** The handler could not read its message. */
+  isUnreadable?: true;
   endedAtMs?: number;
   untilMs?: number;
 };
@@ -44,6 +46,13 @@ export type Letter = {
   readonly id: string;
   readonly reason: string;
   readonly atMs: number;
+};
+
+/** A message that has blocked its stream. */
+export type Block = Delivery & {
+  readonly stream: string;
+  readonly atMs: number;
+  resumedAtMs?: number;
 };
 
 export const parkingFaults = ['kill', 'freeze', 'lost response'] as const;
@@ -72,6 +81,7 @@ export type Seen = {
   /** When each process called `close`. */
   readonly closing: { readonly machine: Machine; readonly atMs: number }[];
   readonly parkings: Parking[];
+  readonly blocks: Block[];
   /** Messages whose effect has committed without the record that they are done. */
   readonly unrecorded: Delivery[];
 };
@@ -85,6 +95,7 @@ export const nothingSeen = (): Seen => ({
   paused: [],
   closing: [],
   parkings: [],
+  blocks: [],
   unrecorded: [],
 });
 
@@ -97,6 +108,8 @@ export type Outcome = Seen & {
   readonly letters: readonly Letter[];
   /** How much later than a timer the request that starts a run's retry may arrive. */
   readonly wakeDelayMs?: (run: Run) => number;
+  /** Nothing would run a stored retry in time, so a failed message waits in Pub/Sub. */
+  readonly nacksFailures?: boolean;
   readonly left: Readonly<Record<string, number>>;
   readonly misfortunes: readonly string[];
   readonly story: readonly string[];

@@ -10,8 +10,8 @@ export const day = 24 * hour;
  */
 export type Step =
   | { readonly kind: 'wait'; readonly ms: number; readonly by: 'delayMs' | 'at' }
-  /** `badWrite`: the database rejects the commit. */
-  | { readonly kind: 'fail' | 'badWrite' | 'crash'; readonly repeats?: true }
+  /** `badWrite`: the database rejects the commit. `unreadable`: the body is not the expected JSON. */
+  | { readonly kind: 'fail' | 'badWrite' | 'unreadable' | 'crash'; readonly repeats?: true }
   /**
    * After its timeout, the handler throws the signal's reason, returns as if it had succeeded, or
    * never ends.
@@ -39,6 +39,8 @@ export type Subscriber = {
   readonly name: string;
   readonly transaction: boolean;
   readonly retry?: { readonly attempts: number; readonly minMs: number; readonly maxMs: number };
+  /** Without this, a stream passes a message after its last attempt. */
+  readonly hasNoOnPoison?: boolean;
   /** The subscription has no retry policy of its own. */
   readonly hasNoPolicy: boolean;
   readonly isOrdered: boolean;

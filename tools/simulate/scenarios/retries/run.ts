@@ -12,6 +12,7 @@ import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { type App, startApp } from './apps.ts';
+import { watchBlocks } from './blocked-streams.ts';
 import {
   type Delivery,
   type Letter,
@@ -21,6 +22,7 @@ import {
   type Seen,
 } from './outcome.ts';
 import type { Item, Plan } from './plan.ts';
+import { backOffsEndMs } from './policy.ts';
 
 /** What the handlers of a run need, whether they get their messages by pull or by push. */
 export type Handling = Stage & {
@@ -64,6 +66,14 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
 
   watchEffects(world, seen);
   watchBatches(world);
+  watchBlocks(world, (name, stream) =>
+    untilDone(
+      world,
+      `operator of ${stream}`,
+      () => apps.filter((app) => app.isOpen()),
+      ({ toolkit }) => toolkit.streams.resume(name, stream),
+    ),
+  );
   for (const { name, isOrdered, hasNoPolicy } of subscribers) {
     const names = { name: subscriptionPath(name), topic: topicPath('orders') };
     broker.subscribe({
@@ -183,7 +193,7 @@ async function runToEnd(world: World): Promise<void> {
   let sleeps = 0;
   for (
     let quiet = 0, idleSinceMs = sinceMs();
-    quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs;
+    quiet < quietMinutes && sinceMs() - Math.max(idleSinceMs, backOffsEndMs(seen.runs)) < stuckMs;
   ) {
     const runs = seen.runs.length;
     await time.runUntil(time.nowMs() + minute);

@@ -86,12 +86,13 @@ export const situations: Readonly<Record<string, Count>> = {
   'a process is killed before its retry is due': waits(
     ({ machine, untilMs = 0 }) => (machine.stops[0] ?? untilMs + startMs) < untilMs + startMs,
   ),
-  'a message fails under no policy at all': ({ runs }) =>
-    count(
-      runs,
-      ({ end, stream, subscriber }) =>
-        end === 'failed' && !stream && !subscriber.retry && subscriber.hasNoPolicy,
-    ),
+  'a message uses up the default attempts': ({ runs }) =>
+    count(runs, ({ end, attempt }) => end === 'failed' && attempt === 25),
+  'a blocked stream recovers by itself': ({ blocks }) =>
+    count(blocks, ({ resumedAtMs }) => resumedAtMs === undefined),
+  'crashes block a stream until an operator resumes it': ({ blocks, crashes }) =>
+    count(blocks, (block) => block.resumedAtMs !== undefined && crashes.some(isOf(block))),
+  'a message of a stream cannot be read': ({ runs }) => count(runs, (run) => run.isUnreadable),
   'an ordering key waits for a retry, with a transaction': keyWaits('waits', true),
   'an ordering key waits for a retry, without a transaction': keyWaits('waits', false),
   'an ordering key waits for a failed message, with a transaction': keyWaits('failed', true),

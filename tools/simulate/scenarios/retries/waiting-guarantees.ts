@@ -4,6 +4,7 @@ import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
+import { recoveryPromise } from './blocked-streams.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import {
   type Delivery,
@@ -16,9 +17,12 @@ import {
   type Run,
   wasTroubled,
 } from './outcome.ts';
+import { backOffOf, blocksStream, isOfPreviousRelease, limitOf } from './policy.ts';
 
 /** A process records the end of a run within this time, unless something goes wrong. */
 const recordedMs = 500;
+/** The longest back-off of the simulated Pub/Sub, and a detour. */
+export const redeliveryMs = minute + 20_000;
 
 /** Each handler run with the given kind of end, paired with the next run of its message. */
 export const followedIn = (
@@ -54,17 +58,13 @@ const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
   });
 
 /** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
-function leastBackOffMs(run: Run): number {
-  const { subscriber, stream, attempt } = run;
-  const { retry, hasNoPolicy } = subscriber;
-  if (
-    !retry &&
-    stream === undefined &&
-    (!hasNoPolicy || excused('unreadSubscription', mayBeUnchecked(run)))
-  )
-    return 0;
-  const { minMs = 1_000, maxMs = 10 * minute } = retry ?? {};
-  return Math.max(minMs, Math.min(minMs * 2 ** (attempt - 1), maxMs / 1.25));
+function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run): number {
+  const { retry, hasNoPolicy } = run.subscriber;
+  const isLeftToPubSub = isOfPreviousRelease(run)
+    ? !retry && (!hasNoPolicy || excused('unreadSubscription', mayBeUnchecked(run)))
+    : // Under a dead-letter policy, each redelivery of a nacked message is an attempt.
+      nacksFailures && !plan.setup.hidesAttempts;
+  return isLeftToPubSub && run.stream === undefined ? 0 : backOffOf(run).leastMs;
 }
 
 /** After a fault, a lease must expire, and a redelivery or the check of a standby must come. */
@@ -105,8 +105,9 @@ const failuresOf = (
 const countsExactly = ({ plan, runs }: Outcome): boolean =>
   isCalm(plan) && runs.every(({ end }) => end !== 'interrupted' && end !== undefined);
 
-const limitOf = ({ subscriber, item }: ReturnType<typeof deliveriesIn>[number]): number =>
-  subscriber.retry?.attempts ?? (item.stream === undefined ? Number.POSITIVE_INFINITY : 10);
+/** Whether the previous release, which has no default limit, may have tried a message. */
+export const mayLackLimit = ({ plan }: Outcome, { subscriber, stream }: Run): boolean =>
+  plan.release !== undefined && !subscriber.retry && stream === undefined;
 
 /** The reason why a message should not have become a dead letter, if there is one. */
 export function faultOfLetter(
@@ -117,9 +118,13 @@ export function faultOfLetter(
   if (!letter) return false;
   const runs = outcome.runs.filter(isOf(delivery));
   if (letter.reason === 'refused' && runs.some(({ end }) => end === 'deadLetter')) return false;
+  const { subscriber, item } = delivery;
+  if (blocksStream({ subscriber, stream: item.stream }))
+    return `${nameOf(delivery)} is a dead letter (${letter.reason}), and should have kept its place`;
+  const limit = limitOf(subscriber, item.stream);
   // A handler that `close` has abandoned may have no end, and uses up a single attempt.
   const isAbandoned =
-    limitOf(delivery) === 1 &&
+    limit === 1 &&
     runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
   const failures = failuresOf(outcome, delivery) + Number(excused('abandonedByClose', isAbandoned));
   const claim = {
@@ -131,7 +136,9 @@ export function faultOfLetter(
   const mishaps = countsExactly(outcome)
     ? 0
     : unreleasedClaimsOf(outcome, claim, publishedAtMs, letter.atMs);
-  if (letter.reason === 'attempts' && failures + mishaps >= limitOf(delivery)) return false;
+  const reasons = ['attempts', ...(runs.some((run) => run.isUnreadable) ? ['malformed'] : [])];
+  const crashes = outcome.crashes.filter(isOf(delivery)).length;
+  if (reasons.includes(letter.reason) && failures + Math.max(mishaps, crashes) >= limit) return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
 
@@ -150,14 +157,14 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(
           followedIn(outcome, 'failed').filter(
             ({ run }) =>
-              leastBackOffMs(run) > 0 &&
+              leastBackOffMs(outcome, run) > 0 &&
               !excused('duplicateOfDeadLetter', letterOf(outcome, run) !== undefined) &&
               !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);
             return (
-              afterMs < leastBackOffMs(run) &&
+              afterMs < leastBackOffMs(outcome, run) &&
               `${nameOf(next)} ran ${afterMs} ms after attempt ${run.attempt} had failed`
             );
           },
@@ -185,6 +192,21 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
             `the retry of ${nameOf(run)} was ${lateMs} ms late`
           );
         }),
+        each(followedIn(outcome, 'failed'), ({ run, next }) => {
+          const untilMs = (run.endedAtMs ?? 0) + backOffOf(run).mostMs;
+          const lateMs = next.beganAtMs - untilMs;
+          // A blocked stream has a check of its own.
+          const isOwn =
+            !isOfPreviousRelease(run) &&
+            run.attempt < limitOf(run.subscriber, run.stream) &&
+            !mayBeUnrecorded(run) &&
+            !letterOf(outcome, run);
+          return (
+            isOwn &&
+            lateMs > allowedDelayMs(outcome, { ...run, untilMs }, next) + (outcome.wakeDelayMs?.(run) ?? 0) &&
+            `attempt ${next.attempt} of ${nameOf(run)} was ${lateMs} ms late`
+          );
+        }),
         each(
           Object.entries(outcome.left),
           ([what, count]) => count > 0 && `${what} at the end: ${count}`,
@@ -198,18 +220,21 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(deliveriesIn(outcome), (delivery) => faultOfLetter(outcome, delivery)),
         each(
           followedIn(outcome, 'failed').filter(
-            ({ run }) => run.stream && run.attempt === run.subscriber.retry?.attempts,
+            ({ run }) =>
+ run.stream && !blocksStream(run) && run.attempt === limitOf(run.subscriber, run.stream),
           ),
           ({ run }) => !mayBeUnrecorded(run) && `${nameOf(run)} ran again after its last attempt`,
         ),
         each(outcome.runs, (run) => {
-          const { attempt, subscriber, beganAtMs } = run;
-          if (attempt > (subscriber.retry?.attempts ?? attempt))
+          const { attempt, subscriber, stream, beganAtMs } = run;
+          const hasLimit = !blocksStream(run) && !mayLackLimit(outcome, run);
+          if (hasLimit && attempt > limitOf(subscriber, stream))
             return `${nameOf(run)} had attempt ${attempt}`;
           if (
             !countsExactly(outcome) ||
             run.call.length > 1 ||
-            finishedAtMs(outcome, run) < beganAtMs
+            finishedAtMs(outcome, run) < beganAtMs ||
+ outcome.blocks.some((one) => isOf(run)(one) && (one.resumedAtMs ?? beganAtMs) < beganAtMs)
           )
             return false;
           const failures = failuresOf(outcome, run, beganAtMs - 1);
@@ -220,6 +245,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         }),
       ),
   },
+  recoveryPromise,
   {
     row: 'No other subscription sees a retry',
     check: (outcome) =>

@@ -6,7 +6,7 @@ import { batchPromises, closePromise, orderPromises } from '../retries/guarantee
 import { hazardPromises } from '../retries/handler-fault-guarantees.ts';
 import type * as retries from '../retries/outcome.ts';
 import { deliveriesIn, finishedAtMs, isOf } from '../retries/outcome.ts';
-import { waitingPromises } from '../retries/waiting-guarantees.ts';
+import { redeliveryMs, waitingPromises } from '../retries/waiting-guarantees.ts';
 import { graceMs } from './instance.ts';
 import { type Outcome, replyIdOf } from './outcome.ts';
 
@@ -30,7 +30,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   );
   const wakeDelayMs = ({ beganAtMs }: retries.Run) =>
     !plan.setup.hasWakeUps
-      ? minute
+      ? redeliveryMs
       : plan.broker.detour > 0 && beganAtMs < plan.troubledMs
         ? lateTaskMs
         : 0;
@@ -43,7 +43,8 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
     ({ kind, tookMs = 0 }) => kind === 'push' && tookMs + transitMs >= plan.setup.leaseMs,
   );
   const broker = { ...plan.broker, ...(hasCopies && { duplicate: 1 }) };
-  return { ...outcome, plan: { ...plan, broker }, letters, runs, effects, wakeDelayMs };
+  const transport = { wakeDelayMs, nacksFailures: !plan.setup.hasWakeUps };
+  return { ...outcome, ...transport, plan: { ...plan, broker }, letters, runs, effects };
 }
 
 /**

@@ -1,3 +1,4 @@
+import { calmCalls } from '../../engine/environment.ts';
 import { type Choices, choicesOf, isCalm } from '../../engine/fault-plan.ts';
 import { minute } from '../basic/plan.ts';
 import * as retries from '../retries/plan.ts';
@@ -72,7 +73,7 @@ export function planOf(seed: number): Plan {
   const setup: Setup = {
     ...plan.setup,
     isCompact: isBelow(0.35),
-    // Without a queue, `receive` leaves the back-off to the subscription's retry policy.
+    // Without a queue, a failed message is nacked, and only a retry policy spaces its redeliveries.
     subscribers: plan.setup.subscribers
       .slice(0, isSparse ? 1 : undefined)
       .map((one) => ({ ...one, hasNoPolicy: one.hasNoPolicy && hasQueue })),
@@ -107,6 +108,41 @@ export function planOf(seed: number): Plan {
       tasks: isSparse ? chance(0, 0.5, 0.9) : chance(0, 0, 0.5),
       pubsub: isCarried ? chance(0.9) : chance(0, 0, 0.5, 0.9),
     },
+  };
+}
+
+export const isWoken = ({ hasWakeUps, hasTicks }: Setup): boolean => hasWakeUps || hasTicks;
+
+/**
+ * In a sixth of the plans, only pushes reach the service. Its handlers fail, and ask for no longer
+ * a delay than their back-off can be. Calls do not fail, because only a tick repairs that.
+ */
+export function withoutWakeUps(plan: Plan): Plan {
+  if (!choicesOf(plan.seed, 'wake-ups').isBelow(1 / 6)) return plan;
+  const stepOf = (step: retries.Step): retries.Step =>
+    step.kind === 'wait' ? { ...step, ms: Math.min(step.ms, 10_000) } : step;
+  const items = plan.items.map(({ dueMs, reply, ...item }) => ({
+    ...item,
+    way: 'publish' as const,
+    steps: Object.fromEntries(
+      Object.entries(item.steps).map(([name, steps]) => [
+        name,
+        steps.filter(({ kind }) => kind !== 'crash').map(stepOf),
+      ]),
+    ),
+  }));
+  return {
+    ...plan,
+    setup: { ...plan.setup, hasWakeUps: false, hasTicks: false, hasQueue: false, form: 'fetch', endsAtDeadline: false },
+    items,
+    disasters: plan.disasters.filter(({ kind }) => kind === 'restart'),
+    calls: calmCalls,
+    handler: { ...plan.handler, killed: 0, frozen: 0 },
+    skewsMs: plan.skewsMs.map(() => 0),
+    hasCrashes: false,
+    losesTimers: false,
+    crashes: { collections: [], chance: 0 },
+    failures: { tasks: 0, pubsub: 0 },
   };
 }
 

@@ -5,9 +5,12 @@ import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-lett
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage } from '../../engine/environment.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
+import { untilDone } from '../../engine/retry-until-done.ts';
 import { createQueue } from '../../fakes/cloud-tasks.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
+import { watchBlocks } from '../retries/blocked-streams.ts';
+import { backOffsEndMs } from '../retries/policy.ts';
 import { nothingSeen } from '../retries/outcome.ts';
 import { day, hour } from '../retries/plan.ts';
 import * as retries from '../retries/run.ts';
@@ -17,7 +20,7 @@ import type { Instance } from './instance.ts';
 import { createFront, type Front } from './load-balancer.ts';
 import { retryDeadLetters, tickForWarning } from './operators.ts';
 import type { Outcome, Seen } from './outcome.ts';
-import type { Item, Plan } from './plan.ts';
+import { type Item, isWoken, type Plan } from './plan.ts';
 import { publish } from './publishers.ts';
 
 export type World = Omit<retries.Handling, 'plan' | 'seen'> & {
@@ -39,7 +42,7 @@ const stuckMs = 45 * minute;
  */
 const quietMinutes = 3;
 /** Requests that never end must not keep a run going. */
-const mostRequests = 3_000;
+const mostRequests = 10_000;
 /** Longer than all waits of a run together. */
 const longestMs = 1_000 * day;
 
@@ -103,7 +106,15 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     time.at(startMs + disaster.atMs, () => front.strike(disaster));
   for (const item of plan.items)
     time.at(startMs + item.atMs, () => void publish(world, front, item));
-  retryDeadLetters(world, front);
+  if (isWoken(plan.setup)) retryDeadLetters(world, front);
+  watchBlocks(world, (name, stream) =>
+    untilDone(
+      world,
+      `operator of ${stream}`,
+      () => [front],
+      () => front.request({ kind: 'user' }, ({ toolkit }) => toolkit.streams.resume(name, stream)),
+    ),
+  );
   if (hasTicks) void tickEachMinute(world, front);
 
   await time.runUntil(startMs + plan.troubledMs);
@@ -148,7 +159,7 @@ async function runToEnd(world: World): Promise<void> {
   const { seen, queue, time, sinceMs } = world;
   for (
     let quiet = 0, idleSinceMs = sinceMs();
-    quiet < quietMinutes && sinceMs() - idleSinceMs < stuckMs;
+    quiet < quietMinutes && sinceMs() - Math.max(idleSinceMs, backOffsEndMs(seen.runs)) < stuckMs;
   ) {
     if (seen.requests.length > mostRequests) return;
     const runs = seen.runs.length;
@@ -180,5 +191,5 @@ const leftIn = (world: World) => ({
   'marks of tasks': world.all('ptk-untasked').length,
   'dead letters and retries': world
     .all<DeadLetterRecord>('ptk-dead-letters')
-    .filter(({ state }) => state !== 'closed').length,
+    .filter(({ state }) => state !== 'closed' && isWoken(world.plan.setup)).length,
 });

@@ -1,7 +1,7 @@
 import { day } from '../retries/plan.ts';
 import { followedIn } from '../retries/waiting-guarantees.ts';
 import type { Outcome } from './outcome.ts';
-import type { Setup } from './plan.ts';
+import { isWoken, type Setup } from './plan.ts';
 
 type Count = (outcome: Outcome) => number;
 
@@ -12,8 +12,12 @@ const retriesIf =
 
 /** The situations that this scenario is meant to produce, each with a function that counts it. */
 export const situations: Readonly<Record<string, Count>> = {
-  'a retry runs with wake-ups and no schedule': retriesIf(({ hasTicks }) => !hasTicks),
-  'a retry runs with a schedule and no wake-ups': retriesIf(({ hasWakeUps }) => !hasWakeUps),
+  'a retry runs with wake-ups and no schedule': retriesIf(({ hasWakeUps, hasTicks }) => hasWakeUps && !hasTicks),
+  'a retry runs with a schedule and no wake-ups': retriesIf(
+    ({ hasWakeUps, hasTicks }) => hasTicks && !hasWakeUps,
+  ),
+  'a failed message runs again in a service that nothing wakes': (outcome) =>
+    isWoken(outcome.plan.setup) ? 0 : followedIn(outcome, 'failed').length,
   'a retry runs in a service that gets events': retriesIf(({ form }) => form === 'event'),
   'a wake-up ends a wait of more than a day': (outcome) =>
     followedIn(outcome, 'waits').filter(({ run, next }) => next.beganAtMs - run.beganAtMs > day)
