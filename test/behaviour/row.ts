@@ -60,6 +60,7 @@ export const waitsBetween = (calls: readonly Call[]) =>
 
 export const inTransaction = ({ transaction }: Cell) => transaction;
 export const isOrdered = ({ order }: Cell) => order !== 'plain';
+export const hasNoStream = ({ order }: Cell) => order !== 'stream';
 export const usesPool = ({ store, transaction }: Cell) => store === 'postgres' && transaction;
 
 /**

@@ -52,7 +52,7 @@ export async function openPushDelivery<Transaction>(
   };
   const { hasQueue } = context.config.wakeUps;
   const { isFunction, hasTicks } = context.config.preset;
-  const fix = missingForStoredRetries({
+  const facts = {
     isFunction,
     hasDatabase:
       consumer.mode === 'off'
@@ -62,7 +62,8 @@ export async function openPushDelivery<Transaction>(
     hasQueue,
     hasEndpoint: name !== '' && parts.hasEndpoint(known),
     isRead: known !== undefined,
-  });
+  };
+  const fix = missingForStoredRetries(facts);
 
   /** A delivery is acked only after a wake-up is scheduled for the work that it leaves. */
   const schedulingWakeUps: Wrapper = (deliver) => async (message, given) => {
@@ -105,6 +106,7 @@ export async function openPushDelivery<Transaction>(
       // Pub/Sub pushes one message of an ordering key at a time.
       isOrdered: () => known?.facts.ordering ?? true,
       runsStoredRetries: fix === undefined,
+      isWoken: !missingForStoredRetries({ ...facts, hasDatabase: true }),
       wrapper: schedulingWakeUps,
     },
   );

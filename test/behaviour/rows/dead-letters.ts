@@ -1,5 +1,5 @@
 import { expect, onTestFinished, vi } from 'vitest';
-import { deadLetter, retry, type StandardSchema } from '../../../src/entry/index.ts';
+import { deadLetter, type Message, retry, type StandardSchema } from '../../../src/entry/index.ts';
 import * as bodyLimit from '../../../src/shared/execution/scheduling/body-limit.ts';
 import type { Handle } from '../consumer.ts';
 import {
@@ -9,6 +9,7 @@ import {
   countingOverlap,
   deadAfter,
   fail,
+  hasNoStream,
   isOrdered,
   minute,
   namesIn,
@@ -73,11 +74,37 @@ export const deadLetterRows: readonly Row[] = [
   },
   {
     title: 'a body that is not JSON becomes a dead letter when the handler parses it',
+    where: hasNoStream,
     async run({ start, publish, expectResult, runsOf }) {
       await start(({ messages }) => void messages.map((message) => message.json()), threeAttempts);
       await publish('a', { name: 'b', text: '{' }, 'c');
       await expectResult(['a', 'c'], { b: 'malformed' });
       expect(runsOf('b')).toHaveLength(1);
+    },
+  },
+  {
+    title: 'a message that cannot be read keeps its place in its stream, until a fixed worker runs',
+    where: (cell) => !hasNoStream(cell),
+    async run({ start, publish, advance, expectResult }) {
+      let isFixed = false;
+      const key = ({ attributes }: Message) => {
+        if (attributes.name === 'c' && !isFixed) throw new TypeError('no key');
+        return attributes.name;
+      };
+      await start(({ messages }) => void messages.map((message) => isFixed || message.json()), {
+        retry: { minMs: 20 * second },
+        key,
+      });
+      await publish(
+        'a',
+        { name: 'b', text: '{' },
+        ...['c', 'd'].map((name) => ({ name, group: 'other' })),
+        'e',
+      );
+      await expectResult(['a']);
+      isFixed = true;
+      await advance(minute);
+      await expectResult(['a', 'b', 'c', 'd', 'e']);
     },
   },
   {
@@ -89,7 +116,7 @@ export const deadLetterRows: readonly Row[] = [
       const schema: StandardSchema<unknown, string> = {
         '~standard': { version: 1, vendor: 'test', validate },
       };
-      await start(undefined, { schema });
+      await start(undefined, { schema, ...deadAfter(1) });
       await publish(...abc);
       await expectResult(['a', 'c'], { b: 'malformed' });
       expect(new Set(calls.flatMap(({ messages }) => messages.map(({ value }) => value)))).toEqual(
@@ -129,6 +156,7 @@ export const deadLetterRows: readonly Row[] = [
   },
   {
     title: 'a dead letter counts the runs of its handler, and retryNow recognizes it',
+    where: hasNoStream,
     async run({ start, publish, expectResult, deadLetters, ptk, subscription }) {
       await start(() => deadLetter('refused', 'no such customer'), { schema: anyJson });
       await publish('a', { name: 'b', text: '{' });

@@ -202,6 +202,7 @@ export const hookRows: readonly Row[] = [
       await start(
         onB(() => deadLetter('refused', 'no such customer')),
         {
+          ...deadAfter(1),
           schema: anyJson,
           onError,
           async onDeadLetter(letter) {

@@ -48,7 +48,7 @@ describe('a transactional handler that writes what Firestore can never hold', ()
       transaction.set(db.doc('accounts/a'), { balance: 1 });
       write(db, transaction);
     });
-    expect([await deliver(), await deliver()]).toEqual([nack('failed'), nack('failed')]);
+    expect(await deliver()).toEqual(nack('failed'));
     expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'attempts' });
     expect((await db.listCollections()).map(({ id }) => id)).toEqual(['ptk-dedup']);
   });

@@ -57,8 +57,7 @@ test('a transactional handler counts a thrown error as an attempt, but not a ret
   const deliver = (answer: unknown) => layer(counting(answer))(testMessage(), context());
   expect(await deliver(nack('failed'))).toEqual(nack('failed'));
   expect(await deliver(new Error('boom'))).toEqual(nack('failed'));
-  expect(await deliver(nack('failed'))).toEqual(nack('failed'));
-  expect(await deliver(new Error('boom'))).toEqual(nack('failed'));
+  expect(await deliver(new Error('boom'))).toMatchObject({ reason: 'attempts' });
   expect(await deliver(undefined)).toMatchObject(usedUp);
 });
 

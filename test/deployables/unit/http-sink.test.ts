@@ -221,7 +221,7 @@ describe('an HTTP sink', () => {
     await system.time.advance(119_000);
     expect([(await deliver()).kind, seen.length]).toEqual(['nack', 1]);
     await system.time.advance(1_000);
-    expect([(await deliver()).kind, seen.length]).toEqual(['nack', 2]);
+    expect([(await deliver()).kind, seen.length]).toEqual(['deadLetter', 2]);
     await system.time.advance(120_000);
     expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'attempts' });
     expect(seen).toHaveLength(2);
@@ -332,7 +332,7 @@ describe('an HTTP sink', () => {
     const kinds: string[] = [];
     for (let delivery = 0; delivery < 3; delivery++)
       kinds.push((await handle(testMessage(), context)).kind);
-    expect(kinds).toEqual(['nack', 'nack', 'deadLetter']);
+    expect(kinds).toEqual(['nack', 'deadLetter', 'deadLetter']);
     expect(told).toEqual(Array(2).fill(expect.stringMatching(/^handler failed: .*answered 409/)));
     expect(seen).toHaveLength(2);
   });

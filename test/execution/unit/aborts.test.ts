@@ -1,6 +1,7 @@
 import { getEventListeners, once } from 'node:events';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { type Context, createIdempotent, retry } from '../../../src/entry/index.ts';
+import { nack } from '../../../src/shared/core/delivery.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { collected } from '../../support/data/collected.ts';
@@ -163,7 +164,7 @@ test('a shutdown does not use up the last delivery attempt of a dead-letter poli
     old.ptk.subscribe('orders', (message, context) =>
       message.deliveryAttempt === 5
         ? untilAborted(message, context)
-        : Promise.reject(new Error('down')),
+        : Promise.resolve(nack('early')),
     ),
   );
   await service.settled(old.ptk.publish('orders', { key: 'a', text: 'a' }));

@@ -12,14 +12,6 @@ test.each([
   ['a failure without a limit', failed, 99, { attempts: 0 }, 'retry', 'nack'],
   ['the last failure', failed, 3, {}, 'deadLetter', 'deadLetter'],
   ['the last failure in a stream', failed, 3, { onExhausted: 'block' }, 'block', 'nack'],
-  [
-    'the last failure under a dead-letter policy',
-    failed,
-    3,
-    { onExhausted: 'leaveToBroker' },
-    'deadLetter',
-    'nack',
-  ],
   ['a last attempt that did not start', nack('inProgress'), 3, {}, 'retry', 'nack'],
   [
     'a rejection',

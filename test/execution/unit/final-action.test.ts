@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import { planOf } from '../../../src/low-level/retry-plans.ts';
 import {
   ack,
   deadLetter,
@@ -9,12 +10,13 @@ import {
 import { waitFor } from '../../../src/shared/core/wait.ts';
 import { decideAction } from '../../../src/shared/execution/decide-action.ts';
 import { finish } from '../../../src/shared/execution/finish.ts';
-import { basicRetryPlan } from '../../../src/shared/execution/retry-plan.ts';
 
 const failed = nack('failed');
 const delayed = nackWithWait(waitFor(5_000));
-const delivery = { heldBy: 'subscription', isExpiring: false } as const;
-const head = { heldBy: 'run', hasFailed: true, attempt: 1 } as const;
+const delivery = { heldBy: 'subscription', isExpiring: false, nowMs: 0 } as const;
+const head = { heldBy: 'run', nowMs: 0 } as const;
+const backingOff = nackWithWait(waitFor(5_000), 'failed');
+const withTicks = { stores: 'delays', inPubSub: { waitMs: 5_000, deliveries: 2 } } as const;
 
 // The string in each case lists the expected action, the ack or nack if storing the message
 // succeeds, and the ack or nack if storing it fails.
@@ -65,9 +67,27 @@ test.each([
     { ...delivery, mustAvoidNack: true },
     'store ack nack',
   ],
-  ['a failure in a stream of an unknown subscription', failed, {}, head, 'nack nack nack'],
-  ['a failure in a stream', failed, { redelivery: 'delayed' }, head, 'park nack nack'],
-  ['a failure in a stream if nacks are avoided', failed, { stores: 'all' }, head, 'park ack nack'],
+  ['a failure with a back-off', backingOff, {}, delivery, 'store ack nack'],
+  ['such a failure if only a tick would run it', backingOff, withTicks, delivery, 'nack nack nack'],
+  ['a short delay if only a tick would run it', delayed, withTicks, delivery, 'nack nack nack'],
+  ['a longer one', nackWithWait(waitFor(5_001)), withTicks, delivery, 'store ack nack'],
+  [
+    'a delay that has used many deliveries',
+    delayed,
+    withTicks,
+    { ...delivery, deliveryAttempt: 3 },
+    'store ack nack',
+  ],
+  ['a failure in a low-level stream', failed, { stores: 'nothing' }, head, 'nack nack nack'],
+  ['a failure in a stream without a back-off', failed, {}, head, 'park nack nack'],
+  ['a failure in a stream', backingOff, {}, head, 'park ack nack'],
+  [
+    'a failure in a stream that only a tick would run',
+    backingOff,
+    withTicks,
+    head,
+    'park nack nack',
+  ],
   ['the last failure in a stream', failed, {}, { ...head, blocks: true }, 'block ack nack'],
   [
     'a rejection that blocks its stream',
@@ -85,7 +105,7 @@ test.each([
   ],
 ] as const)('finishes %s', async (_, verdict, plan, message, expected) => {
   const action = decideAction(
-    { ...basicRetryPlan, streamBackOffMs: () => 1_000, ...plan },
+    { ...planOf(undefined, 0), stores: 'failures', ...plan },
     verdict,
     message,
   );

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { isStoredDuring, leaseCheckInMs } from '../../../src/shared/execution/decide-lease-wait.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
 test.each([
@@ -39,7 +40,7 @@ const messageOf = ({ attributes = {}, orderingKey = '' } = {}) => ({
 function fleet(
   options: object = {},
   ofService: Parameters<typeof virtualService>[0] = {},
-  ofConnection = {},
+  hasDatabase = true,
 ) {
   const service = virtualService({
     hasDeadLetterPolicy: true,
@@ -47,6 +48,7 @@ function fleet(
     metadata,
     ...ofService,
   });
+  const ofConnection = hasDatabase ? {} : { store: memoryRecordStore(service) };
   const handler = { ms: 3_600_000, fails: false, startsAtMs: [] as number[] };
   const handle = async () => {
     handler.startsAtMs.push(service.nowMs());
@@ -59,11 +61,10 @@ function fleet(
     return worker;
   };
   /** Kills a worker, and redelivers its messages to a new worker after their ack deadline. */
-  const crash = async (worker: { isDead: boolean }, stateOfNext?: object, afterMs = 10_000) => {
+  const crash = async (worker: { isDead: boolean }, afterMs = 10_000) => {
     worker.isDead = true;
     const atMs = service.nowMs();
     const next = await start();
-    Object.assign(next, stateOfNext);
     await service.advance(afterMs);
     service.redeliver();
     await service.advance(1_000);
@@ -95,26 +96,23 @@ describe('after a crash', () => {
     expect(service.nacked).toEqual([]);
   });
 
-  test.each([
-    ["may not publish to the policy's topic", { isDenied: true }, messageOf()],
-    ['may not publish, in a stream', { isDenied: true }, messageOf({ attributes: inStream })],
-  ])('a worker that %s waits in memory', async (_, state, one) => {
-    const { service, handler, start, crash, stored } = fleet();
+  test('a worker without a database waits in memory', async () => {
+    const { service, handler, start, crash, stored } = fleet({}, {}, false);
     const worker = await start();
-    await service.deliver('orders', [one]);
+    await service.deliver('orders', [messageOf()]);
     await service.advance(1_000);
-    const { unacked } = await crash(worker, state);
+    const { unacked } = await crash(worker);
     expect([unacked, stored()]).toEqual([1, 0]);
     await service.advance(50_000);
     expect([handler.startsAtMs.length, service.nacked]).toEqual([2, []]);
   });
 
   test('a delivery that has waited in memory is not stored for lack of a slot', async () => {
-    const { service, handler, start, crash, stored } = fleet({ concurrency: 1 });
+    const { service, handler, start, crash, stored } = fleet({ concurrency: 1 }, {}, false);
     const worker = await start();
     await service.deliver('orders', [messageOf()]);
     await service.advance(1_000);
-    await crash(worker, { isDenied: true });
+    await crash(worker);
     handler.ms = 70_000;
     await service.deliver('orders', [messageOf({ attributes: { 'ptk-key': 'b' } })]);
     await service.advance(65_000);
@@ -123,24 +121,12 @@ describe('after a crash', () => {
     expect([handler.startsAtMs.length, service.nacked]).toEqual([3, []]);
   });
 
-  test.each([
-    ['dead', 1],
-    ['configured', 0],
-  ])('with a configured topic, a worker that is denied %s stores %i', async (denied, count) => {
-    const { service, start, crash, stored } = fleet({}, {}, { deadLetterTopic: 'configured' });
-    const worker = await start();
-    await service.deliver('orders', [messageOf()]);
-    await service.advance(1_000);
-    await crash(worker, { deniedTopics: [`projects/shop/topics/${denied}`] });
-    expect(stored()).toBe(count);
-  });
-
   test('a redelivery that has waited for the end of a lease does not wait for its batch to fill', async () => {
     const { service, handler, start, crash } = fleet({ batch: { size: 50, waitMs: 600_000 } });
     const worker = await start();
     await service.deliver('orders', [messageOf()]);
     await service.advance(1_000);
-    await crash(worker, {}, 52_000);
+    await crash(worker, 52_000);
     await service.advance(10_000);
     expect(handler.startsAtMs).toHaveLength(1);
   });
@@ -150,29 +136,26 @@ describe('after a crash', () => {
     const worker = await start();
     await service.deliver('orders', [messageOf()]);
     await service.advance(200);
-    expect((await crash(worker, {}, 0)).unacked).toBe(1);
+    expect((await crash(worker, 0)).unacked).toBe(1);
     await service.advance(4_000);
     expect([service.unacked(), service.nacked]).toEqual([0, []]);
   });
 
   test('a worker that closes hands back the delivery that waits in its memory', async () => {
-    const { service, start, crash } = fleet();
+    const { service, start, crash } = fleet({}, {}, false);
     const worker = await start();
     await service.deliver('orders', [messageOf()]);
     await service.advance(1_000);
-    const { next } = await crash(worker, { isDenied: true });
+    const { next } = await crash(worker);
     const closedFromMs = service.nowMs();
     await service.settled(next.ptk.close());
     expect(service.nacked).toEqual(['a']);
     expect(service.nowMs() - closedFromMs).toBeLessThan(2_000);
   });
 
-  test("a stored message that then fails follows the subscription's back-off", async () => {
-    const retryPolicy = { minimumBackoff: { seconds: 120 }, maximumBackoff: { seconds: 120 } };
-    const { service, handler, start, crash } = fleet(
-      {},
-      { hasDeadLetterPolicy: false, metadata: { retryPolicy } },
-    );
+  test('a stored message that then fails follows its back-off', async () => {
+    const retry = { minMs: 120_000, maxMs: 120_000 };
+    const { service, handler, start, crash } = fleet({ retry });
     const worker = await start();
     await service.deliver('orders', [messageOf()]);
     await service.advance(1_000);
@@ -214,12 +197,12 @@ describe('a duplicate of a run in another worker', () => {
     ['a message', messageOf()],
     ['a stream', messageOf({ attributes: inStream })],
   ])('waits in memory beyond the lease of %s if it cannot be stored', async (_, message) => {
-    const { service, handler, start, stored } = fleet();
+    const { service, handler, start, stored } = fleet({}, {}, false);
     handler.ms = 200_000;
     await start();
     await service.deliver('orders', [message]);
     await service.advance(100);
-    (await start()).isDenied = true;
+    await start();
     await service.deliver('orders', [message]);
     await service.advance(190_000);
     expect([service.unacked(), stored()]).toEqual([2, 0]);

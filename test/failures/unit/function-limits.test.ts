@@ -45,10 +45,14 @@ async function started(variables: Record<string, string>, sink: Sink, settings: 
 }
 
 describe.each(['lease', 'inbox'])('with DEDUP_MODE=%s', (DEDUP_MODE) => {
-  test('a lower DEDUP_MAX_ATTEMPTS dead-letters a message of a stream', async () => {
+  test.each([
+    [{ DEDUP_MAX_ATTEMPTS: '2' }, ['a1', 'a2']],
+    [{ DEDUP_MAX_ATTEMPTS: '2', FIFO_MAX_ATTEMPTS: '3' }, ['a1', 'a2', 'a3']],
+    [{ DEDUP_MAX_ATTEMPTS: '2', FIFO_ON_POISON: 'dead-letter' }, ['a1', 'a2', 'b1']],
+  ])('%j limits a stream', async (variables, expected) => {
     const runs: string[] = [];
-    const { deliver, letters } = await started(
-      { DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '2', FIFO_MAX_ATTEMPTS: '4' },
+    const { deliver, later } = await started(
+      { DEDUP_MODE, ...variables },
       async ({ messageId }, { attempt }) => {
         runs.push(`${messageId}${attempt}`);
         if (messageId === 'a') await fail();
@@ -56,8 +60,14 @@ describe.each(['lease', 'inbox'])('with DEDUP_MODE=%s', (DEDUP_MODE) => {
     );
     await deliver('a', inStream(1));
     await deliver('b', inStream(2));
-    expect(runs).toEqual(['a1', 'a2', 'b1']);
-    expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts' }]);
+    await later();
+    expect(runs).toEqual(expected);
+  });
+
+  test('FIFO_MAX_ATTEMPTS also limits a message without a stream', async () => {
+    const { deliver, letters } = await started({ DEDUP_MODE, FIFO_MAX_ATTEMPTS: '2' }, fail);
+    await deliver('a');
+    expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 2 }]);
   });
 
   test('DEDUP_MAX_RUN_MS aborts the signal of a handler, whose attempt fails', async () => {
@@ -75,15 +85,16 @@ describe.each(['lease', 'inbox'])('with DEDUP_MODE=%s', (DEDUP_MODE) => {
     expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts' }]);
   });
 
-  test('after the last of DEDUP_MAX_ATTEMPTS, retryNow is refused until the redelivery gives the message up', async () => {
+  test('without a queue, retryNow is refused, and the last failure makes the dead letter', async () => {
     const sink = vi.fn(fail);
-    const one = await started({ DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '1' }, sink);
+    const one = await started({ DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '2' }, sink);
     await one.push('a');
     expect(await one.retrying()).toMatchObject([{ canRetryNow: false }]);
-    expect(await one.retryNow('a')).toMatchObject({ outcome: 'refused', reason: 'exhausted' });
-    await one.deliver('a');
+    expect(await one.retryNow('a')).toMatchObject({ outcome: 'refused', reason: 'not-stored' });
+    await one.later();
+    expect(await one.push('a')).toBe(204);
     expect(await one.retryNow('a')).toMatchObject({ outcome: 'refused', reason: 'dead-letter' });
-    expect(sink).toHaveBeenCalledOnce();
+    expect(sink).toHaveBeenCalledTimes(2);
   });
 });
 

@@ -63,10 +63,7 @@ describe('redrive of a message that Pub/Sub dead-lettered', () => {
       if (failures-- > 0) throw new Error('not yet');
     };
     const { ask, letters, ran, deliver, deliverPublished } = redriving({ maxAttempts: 2, onRun });
-    expect([await deliver(keyed('m1', 'a')), await deliver(keyed('m1', 'a'))]).toEqual([
-      'failed',
-      'failed',
-    ]);
+    expect(await deliver(keyed('m1', 'a'))).toBe('failed');
     await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k' })]);
     expect(await ask('accept-new', { recordOf: () => recordId })).toEqual({
       accepted: 1,

@@ -140,8 +140,8 @@ describe('redrive --as accept-new', () => {
     };
     const { ask, ran, deliver, deliverPublished } = redriving({ maxAttempts: 2, onRun });
     const reasons = [];
-    for (let delivery = 1; delivery <= 3; delivery++) reasons.push(await deliver(keyed('m1', 'a')));
-    expect(reasons).toEqual(['failed', 'failed', 'attempts']);
+    for (let delivery = 1; delivery <= 2; delivery++) reasons.push(await deliver(keyed('m1', 'a')));
+    expect(reasons).toEqual(['failed', 'attempts']);
     expect(await ask('accept-new')).toEqual({ accepted: 1, kept: 0, left: 0 });
     expect([await deliverPublished(), await deliver(keyed('m1', 'a')), ran]).toEqual([
       ['failed'],

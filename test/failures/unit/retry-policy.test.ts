@@ -27,11 +27,7 @@ test('the back-off doubles, has jitter also at its longest, and stays within its
       fc.integer({ min: 1, max: 5_000 }),
       fc.nat(99),
       (minMs, more, failures, percent) => {
-        const ms = backOffAfter(
-          { attempts: 0, minMs, maxMs: minMs + more },
-          failures,
-          percent / 100,
-        );
+        const ms = backOffAfter({ minMs, maxMs: minMs + more }, failures, percent / 100);
         return ms >= minMs && ms <= minMs + more;
       },
     ),

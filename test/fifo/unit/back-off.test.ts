@@ -11,11 +11,13 @@ import {
 const minute = 60_000;
 const failures = (count: number) => Array.from({ length: count }, () => new Error('down'));
 
+const retry = { attempts: 10, minMs: 1_000, maxMs: minute };
+
 describe('the attempts of a message in a stream', () => {
   const setUp = (failing: number) => {
     const world = fifoProcesses('park');
     const handle = recording(...failures(failing));
-    return { ...world, handle, worker: world.process()(handle) };
+    return { ...world, handle, worker: world.process({ retry })(handle) };
   };
 
   test('use exponential back-off, however often the message is redelivered', async () => {
@@ -28,47 +30,34 @@ describe('the attempts of a message in a stream', () => {
       seconds.push(...handle.runs.slice(before).map(() => second));
       await system.time.advance(1_000);
     }
-    expect(seconds).toEqual([0, 1, 3, 7, 15, 31, 63, 127, 255, 511]);
+    const waits = seconds.slice(1).map((second, index) => second - (seconds[index] ?? 0));
+    expect(waits).toEqual(
+      [1, 2, 4, 8, 16, 32, 48, 48, 48].map((least) =>
+        expect.toSatisfy((wait) => wait >= least && wait <= Math.ceil(least * 1.25)),
+      ),
+    );
   });
 
   test('are not triggered early by later parked messages or by sweeps', async () => {
     const { system, handle, worker, parked } = setUp(1);
     await worker(numbered(1), context());
-    // `deliveryAttempt` shows that the subscription has a dead-letter policy. The redelivery is
-    // then stored and acked at once, so that the back-off uses up no delivery attempts.
-    expect(await worker({ ...numbered(1), deliveryAttempt: 2 }, context())).toMatchObject({
+    expect(await worker(numbered(1), context())).toMatchObject({
       kind: 'ack',
       reason: 'parked',
     });
     for (const sequence of [2, 3]) await worker(numbered(sequence), context());
     await worker.sweep('s');
     expect([handle.runs, parked()]).toEqual([[1], [1, 2, 3]]);
-    await system.time.advance(1_000);
-    await worker.sweep();
+    await system.time.advance(1_250);
+    await worker.sweep('s');
     expect([handle.runs, parked()]).toEqual([[1, 1, 2, 3], []]);
   });
 
-  test('continue from a parked copy when the subscription’s retention is about to end', async () => {
-    const { system, process, handle, worker, parked } = setUp(1);
+  test('continue at once after resume', async () => {
+    const { handle, worker, commands } = setUp(1);
     await worker(numbered(1), context());
-    const late = process({ isExpiring: () => true })(handle);
-    expect(await late(numbered(1), context())).toMatchObject({ kind: 'ack', reason: 'parked' });
-    await late(numbered(2), context());
-    await system.time.advance(1_000);
-    await late.sweep('s');
-    expect([handle.runs, parked()]).toEqual([[1, 1, 2], []]);
-  });
-
-  test('continue from a parked copy once the back-off is long, and at once after resume', async () => {
-    const { system, handle, worker, commands } = setUp(5);
-    for (let attempt = 0; attempt < 5; attempt++) {
-      await system.time.advance(8_000);
-      await worker(numbered(1), context());
-    }
-    expect(await worker(numbered(1), context())).toMatchObject({ kind: 'ack', reason: 'parked' });
-    expect(handle.runs).toHaveLength(5);
     await commands({ sweep: worker.sweep }).resume('s');
-    expect(handle.runs).toHaveLength(6);
+    expect(handle.runs).toEqual([1, 1]);
   });
 });
 

@@ -16,14 +16,13 @@ test.each([
   ['a lease keeps the next message back', 6, { ...held, by: 4 }, waitBecause('busy', 400)],
   ['the copy of a guard waits for its run', 6, { ...held, by: 6 }, waitBecause('copyOfGuard', 400)],
   [
-    'an expired lease replaces the back-off',
+    'an expired lease frees the stream',
     6,
     { ...held, leaseMs: 100, attempts: 1 },
     { kind: 'process' },
   ],
-  ['a failed message backs off', 6, { attempts: 2 }, waitBecause('backOff', 1_900)],
   [
-    'a stored delay replaces the back-off',
+    'a stored delay keeps the next message back',
     6,
     { attempts: 2, wait: { seq: 6, forMs: 300, untilMs: 0 } },
     waitBecause('retry', 200),
@@ -37,7 +36,7 @@ test.each([
   ],
 ])('%s', (_, sequence, changes, expected) => {
   const current = { record: { ...cursor, ...changes }, writtenAtMs: 0, nowMs: 100 };
-  const rules = { by: sequence, backOffMs: (attempts: number) => attempts * 1_000 };
+  const rules = { by: sequence };
   expect(decideByDelta(current, sequence, rules)).toMatchObject(expected);
 });
 

@@ -51,15 +51,6 @@ describe('without backOffMs', () => {
   });
 });
 
-test('with backOffMs, a delivery is nacked until the back-off ends', async () => {
-  const { system, parts } = setUp();
-  const fifo = createFifo({ ...parts, backOffMs: () => 500 })(recording(...failures(1)));
-  await fifo(numbered(1), context());
-  expect(await fifo(numbered(1), context())).toEqual(nack('inProgress', 500));
-  await system.time.advance(500);
-  expect(await fifo(numbered(1), context())).toEqual(ack('processed'));
-});
-
 test('early messages are parked, and run in order', async () => {
   const { store, parts } = setUp();
   const handle = recording();

@@ -9,7 +9,6 @@ import {
   backOffMs,
   context,
   fifoProcesses,
-  leaseMs,
   numbered,
   recording,
 } from '../../support/setups/memory-fifo-processes.ts';
@@ -121,18 +120,15 @@ describe('a failing stream message', () => {
     expect(await cursor()).toMatchObject({ last: 3 });
   });
 
-  test.each([
-    ['the time since its first attempt', backOffMs(1), backOffMs(1) + 30_000],
-    ['no more than a lease of the time in which no worker tried it', 70_000, leaseMs + 30_000],
-  ])('reports %s', async (_, retriedAfterMs, expectedMs) => {
+  test('reports the time since its first attempt', async () => {
     const { system, process, records } = fifoProcesses('park');
     const worker = process()(recording(new Error('no'), new Error('no')));
     await worker(numbered(1), context());
-    await system.time.advance(retriedAfterMs);
+    await system.time.advance(1_000);
     await worker(numbered(1), context());
     await system.time.advance(30_000);
     const found = await records.get('c~s');
-    expect(found && triedMs(found)).toBe(expectedMs);
+    expect(found && triedMs(found)).toBe(31_000);
     await worker(numbered(1), context());
     const done = await records.get('c~s');
     expect(done && triedMs(done)).toBe(0);

@@ -23,7 +23,7 @@ function settledAfter(failures: number): Promise<void> {
   };
   group.add(connection);
   const settled = group.settled(connection, 1);
-  const failure = { id: 'a', subscription: 'billing', error: bug, hasLimit: false };
+  const failure = { id: 'a', subscription: 'billing', error: bug, isEndless: true };
   for (let count = 0; count < failures; count++)
     group.onFailure({ ...failure, circumstances: '', atMs: 0, log: silentLog });
   return settled;

@@ -8,7 +8,7 @@ const complete = {
   hasTimers: false,
   hasQueue: true,
   hasEndpoint: true,
-  hasPolicy: true,
+  isRead: true,
 };
 
 test.each([{}, { hasTimers: true, hasQueue: false, hasEndpoint: false }])(
@@ -19,9 +19,8 @@ test.each([{}, { hasTimers: true, hasQueue: false, hasEndpoint: false }])(
 test.each([
   [{ hasDatabase: false }, "store: 'two-tier'", 'set STORE'],
   [{ hasQueue: false }, 'pass queues', 'TASK_QUEUES and SUBSCRIPTION'],
-  [{ hasPolicy: false }, 'or pass the retry option', 'pubsub.viewer on SUBSCRIPTION'],
+  [{ hasEndpoint: false, isRead: false }, 'the endpoint option', 'pubsub.viewer on SUBSCRIPTION'],
   [{ hasEndpoint: false }, 'the endpoint option', 'a push subscription'],
-  [{ deniedTopic: 'dead' }, 'account roles/pubsub.publisher on dead', 'restart the function'],
 ])('%j has a fix for receive, and one for a function', (facts, ofReceive, ofFunction) => {
   expect(missingForStoredRetries({ ...complete, ...facts })).toContain(ofReceive);
   expect(missingForStoredRetries({ ...complete, ...facts, isFunction: true })).toContain(

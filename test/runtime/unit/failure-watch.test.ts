@@ -14,7 +14,7 @@ function afterFailures(count: number, change?: Change, running: string[] = [], r
     id: '0',
     subscription: 'billing',
     error,
-    hasLimit: false,
+    isEndless: true,
     circumstances: '',
     atMs: 0,
     realMs: 0,
@@ -58,7 +58,7 @@ test.each<[string, Change, number]>([
 
 test.each<[string, Change, string[]]>([
   ['of different messages', (index) => ({ id: `${index}` }), []],
-  ['under an attempt limit', () => ({ hasLimit: true }), []],
+  ['under an attempt limit', () => ({ isEndless: false }), []],
   ['after back-offs or injected faults', (index) => ({ circumstances: `${index}` }), []],
   ['beside a handler that may succeed', () => ({}), ['other']],
 ])('failures %s do not end the wait, and a timeout names the last error', (_, change, running) => {

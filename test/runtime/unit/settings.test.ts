@@ -69,7 +69,7 @@ describe('readSettings', () => {
       DEDUP_ON_OUTAGE: 'closed',
       DEDUP_EFFECTS: 'internal',
       FIFO_EARLY: 'park',
-      FIFO_ON_POISON: 'block',
+      FIFO_ON_POISON: '',
       FIFO_LANE_TOPIC: '',
       FIFO_ON_NEW_EPOCH: 'block',
       FIFO_START_AT: '',

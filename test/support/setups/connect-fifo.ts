@@ -1,6 +1,7 @@
 /**
  * Builds the real ordering logic with the retry rules that `connect` uses for a subscription that
- * it has created. As with the low-level API, the test supplies the stores.
+ * it has created in manual time: without `retry`, a failed message is nacked and has no back-off.
+ * As with the low-level API, the test supplies the stores.
  */
 
 import { keyLayers } from '../../../src/low-level/dedup.ts';
@@ -36,7 +37,7 @@ export type ConnectFifoParts = RuntimeFifoParts & Pick<FifoParts, 'retry'>;
 const unlimited = lowLevelPlanOf(undefined, 0);
 const config = configOf('connect', { GOOGLE_CLOUD_PROJECT: 'shop' });
 const known = {
-  facts: factsOf(safeSubscription('subscriber').fields),
+  facts: factsOf({ ...safeSubscription('subscriber').fields, retryPolicy: null }),
   topic: 'projects/shop/topics/t',
   filter: '',
   absentMs: 0,
@@ -45,7 +46,7 @@ const known = {
 
 const planOf = ({ consumer, retry, options = {} }: ConnectFifoParts, keys: KeyLayer) =>
   decideRetryPlan(
-    { config, emulator: undefined },
+    { config, emulator: { time: { advance() {} } } as never },
     {
       name: consumer,
       mode: keys.store ? 'lease' : 'off',

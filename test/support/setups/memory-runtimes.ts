@@ -139,8 +139,6 @@ export function virtualService({
       isPubsubDown: false,
       isStoreDown: false,
       isDenied: false,
-      /** The topics for which a check of permissions fails. */
-      deniedTopics: [] as string[],
       afterCall: (_what: string): unknown => undefined,
     };
     const clock: Clock = {

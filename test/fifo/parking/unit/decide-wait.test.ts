@@ -97,7 +97,7 @@ describe("a duplicate of a run's guard", () => checkCases([
   ['is not stored just before the lease ends', { mayBeStored: true }, guard(3_000), 'withoutSlot until 3000'],
 ]));
 
-test.each(['retry', 'backOff', 'blocked', 'noConnection', 'start', 'epoch', 'renamed'] as const)(
+test.each(['retry', 'blocked', 'noConnection', 'start', 'epoch', 'renamed'] as const)(
   'a delivery does not wait in memory for the reason %s',
   (reason) => {
     expect(decideWait({ ...usual, ...far }, waitBecause(reason, 1_000))).toBeUndefined();
