@@ -42,12 +42,31 @@ export function replayOf(result: unknown, isPushed: boolean): Kept | undefined {
 const noId = /^(?:(?:undefined|null|\[object Object\])[ /:|_.,-]*)*$/;
 
 /**
- * Checks what `scopeOf` returned. From a function that reads the request, `null` means that the
- * owner is missing, and not that there is only one.
- * @throws INVALID_SETTINGS, because all requests without an owner would share their keys
+ * Wraps `scopeOf` in a check of its results. From a function that reads the request, or has found an
+ * owner before, `null` means that the owner is missing, and not that there is only one.
  */
-export function checkedScope(scope: unknown, readsRequest: boolean): string | null {
-  if (scope === null && !readsRequest) return scope;
+export function checkedScopeOf<R extends object>(scopeOf: (request: R) => unknown) {
+  let isSingle: boolean | undefined;
+  return (request: R): string | null => {
+    const scope = scopeOf(request);
+    isSingle = scope === null && (isSingle ?? ignoresRequest(scopeOf));
+    return isSingle ? null : checkedOwner(scope);
+  };
+}
+
+/** `length` does not count a rest parameter, as in a wrapper, or one with a default value. */
+function ignoresRequest<R extends object>(scopeOf: (request: R) => unknown): boolean {
+  const { proxy: unreadable, revoke } = Proxy.revocable({} as R, {});
+  revoke();
+  try {
+    return scopeOf.length === 0 && scopeOf(unreadable) === null;
+  } catch {
+    return false;
+  }
+}
+
+/** @throws INVALID_SETTINGS, because all requests without an owner would share their keys */
+function checkedOwner(scope: unknown): string {
   if (typeof scope === 'string' && !noId.test(scope)) return scope;
   const found =
     scope === null || typeof scope === 'string'

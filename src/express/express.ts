@@ -14,7 +14,7 @@ import { isObject } from '../shared/core/json.ts';
 import { fittingKey } from '../shared/core/message.ts';
 import { withGuardedObservers } from '../shared/core/observers.ts';
 import type { Log } from '../shared/core/ports.ts';
-import { checkedScope, envelopeIn, isFinal, type Kept, replayOf } from './decide.ts';
+import { checkedScopeOf, envelopeIn, isFinal, type Kept, replayOf } from './decide.ts';
 import {
   type Answer,
   type HeldResponse,
@@ -152,8 +152,9 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
 ): Middleware<R> {
   refuseIgnored('idempotencyKey', parts);
   parts = withGuardedObservers(parts);
-  const { idempotent, log, scopeOf } = parts;
+  const { idempotent, log } = parts;
   const { maxBodyBytes, methods } = checked(parts);
+  const scopeOf = checkedScopeOf(parts.scopeOf);
 
   const keptOf = (answer: Answer, { key, isPushed }: Identity): Kept => {
     const { status, body } = answer;
@@ -213,11 +214,7 @@ export function idempotencyKey<R extends HttpRequest = HttpRequest>(
     if (!methods.has(request.method ?? '')) return next();
     const headerKey = readKey(request.headersDistinct['idempotency-key']);
     if (typeof headerKey !== 'string') return sendProblem(response, headerKey);
-    const identity = identityOf(
-      request,
-      headerKey,
-      checkedScope(scopeOf(request), scopeOf.length > 0),
-    );
+    const identity = identityOf(request, headerKey, scopeOf(request));
     if ('status' in identity) return sendProblem(response, identity);
     run(identity, response, next).catch(next);
   };

@@ -1,7 +1,7 @@
 import { request } from 'node:http';
 import express from 'express';
 import { describe, expect, test } from 'vitest';
-import { idempotencyKey } from '../../../src/express/express.ts';
+import { type HttpRequest, idempotencyKey } from '../../../src/express/express.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { guard, guardedApp, serve } from '../../support/servers/express-app.ts';
 
@@ -208,6 +208,24 @@ describe('a key', () => {
     const { post, runs } = await counted({ scopeOf: (_request) => scope as string });
     expect((await post('/o')).status).toBe(500);
     expect(runs()).toBe(0);
+  });
+
+  const tenantOf = (request?: HttpRequest) => request?.headers['x-tenant']?.toString() ?? null;
+  test.each<[string, (request: HttpRequest) => string | null]>([
+    ['a rest parameter', (...args) => tenantOf(...args)],
+    ['a default value', (request = Object()) => tenantOf(request)],
+  ])('without an owner gets 500 if scopeOf takes it through %s', async (_, scopeOf) => {
+    const { post, runs } = await counted({ scopeOf });
+    expect((await post('/o')).status).toBe(500);
+    expect(runs()).toBe(0);
+  });
+
+  test('without an owner gets 500 once scopeOf has found one elsewhere', async () => {
+    const owners = ['tenant-1'];
+    const { post, runs } = await counted({ scopeOf: () => owners.pop() ?? null });
+    await post('/o');
+    expect((await post('/o')).status).toBe(500);
+    expect(runs()).toBe(1);
   });
 });
 
