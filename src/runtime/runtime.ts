@@ -346,17 +346,20 @@ export function createRuntime<Transaction>(
     work: workHandlerOf(context, callers.checkWork, runTick),
     subscribe: (subscription, handler) =>
       whileOpen(async () => {
-        if (subscription.check) await subscription.check(context, subscription);
+        const onStarted = subscription.check && (await subscription.check(context, subscription));
         await platform.pulls(subscription);
         context.dueWork.isRun = true;
         const running = await subscribe(contextOf(subscription), subscription, partsOf(handler));
         gauges.startWithoutRelay();
-        return added(running, subscription, 'pull');
+        const controls = added(running, subscription, 'pull');
+        if (onStarted) await onStarted();
+        return controls;
       }),
     receive: (subscription, handler) =>
       whileOpen(async () => {
-        if (subscription.check) await subscription.check(context, subscription);
+        const onStarted = subscription.check && (await subscription.check(context, subscription));
         const { running, controls } = await startReceiver(subscription, handler);
+        if (onStarted) await onStarted();
         const { listener, event } = running;
         return { ...controls, listener, fetch: listener.fetch, event };
       }),

@@ -21,6 +21,7 @@ const checks = new WeakMap<RuntimeContext, ReturnType<typeof createCheck>>();
 
 /**
  * A worker reads only the keys in its own store, and runs only its own consumer's stored messages.
+ * @returns what to call once the subscription has started, if anything
  * @throws INVALID_SETTINGS if the subscription's changed settings would leave those behind
  */
 export const checkEarlierSettings = (context: RuntimeContext, subscription: SubscriptionConfig) =>
@@ -89,29 +90,32 @@ function createCheck({ config, store, redis, resources, system: { clock }, log }
     return undefined;
   };
 
-  /** Redis has the record, because a program with Redis alone may have no database. */
-  const refusalToLeaveRedis = async ({ name, mode }: SubscriptionConfig['consumer']) => {
-    const isRedis = config.keyStore === 'redis' && mode === 'lease';
-    const record = await (await redis()).keyPlace?.(name, isRedis);
-    if (isRedis || !record) return undefined;
-    const cause = mode === 'inbox' ? 'transaction: true' : 'another store';
-    return `the consumer ${quotedConsumer(name)} has kept its keys only in Redis, and with ${cause} they would not be read, so duplicates would run again. Keep the earlier options, or stop its publishers, let its messages finish, and run: redis-cli DEL ${quoted(record)}`;
-  };
-
-  return async ({ name, consumer }: SubscriptionConfig): Promise<void> => {
-    if (!config.registers) return;
+  return async ({ name, consumer }: SubscriptionConfig) => {
+    if (!config.registers) return undefined;
     const own = { consumer: consumer.name, subscription: shortName(name) };
-    const { default: timeoutMs } = fifoOptions.storeTimeoutMs;
-    const refuse = async (finding: Promise<string | undefined>, level: 'warn' | 'debug') => {
-      const refusal = await withTimeout(clock, timeoutMs, 'the store', finding).catch(
+    const attempt = <T>(work: Promise<T>, level: 'warn' | 'debug' = 'warn') =>
+      withTimeout(clock, fifoOptions.storeTimeoutMs.default, 'the store', work).catch(
         logFailure(log, level, 'earlier settings of the subscription not checked', own),
       );
-      if (refusal) throw invalid(refusal);
-    };
     const usesRedis = config.isRedisImplied && consumer.mode === 'lease';
     // With its own store of keys, a program may have no database.
-    await refuse(refusalOf(own, usesRedis), config.hasDatabase ? 'warn' : 'debug');
-    if (config.hasRedis && consumer.mode !== 'off')
-      await refuse(refusalToLeaveRedis(consumer), 'warn');
+    const refusal = await attempt(refusalOf(own, usesRedis), config.hasDatabase ? 'warn' : 'debug');
+    if (refusal) throw invalid(refusal);
+    if (!config.hasRedis || consumer.mode === 'off') return undefined;
+
+    // Redis has this record, because a program with Redis alone may have no database.
+    const keyPlace = async (place?: string) => (await redis()).keyPlace?.(consumer.name, place);
+    const place = config.keyStore === 'redis' && consumer.mode === 'lease' ? 'redis' : 'database';
+    const earlier = await attempt(keyPlace());
+    if (!earlier || earlier.place === place) return undefined;
+    if (earlier.place === '') return () => attempt(keyPlace(place));
+    const cause = consumer.mode === 'inbox' ? 'transaction: true' : 'another store';
+    const move =
+      place === 'redis'
+        ? 'in the database, and with Redis alone and no transaction'
+        : `only in Redis, and with ${cause}`;
+    throw invalid(
+      `the consumer ${quotedConsumer(consumer.name)} has kept its keys ${move} they would not be read, so duplicates would run again. Keep the earlier options, or stop its publishers, let its messages finish, stop its workers, and run: redis-cli -c DEL ${quoted(earlier.record)}`,
+    );
   };
 }

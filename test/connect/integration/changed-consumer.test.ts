@@ -2,6 +2,7 @@ import { expect, inject, onTestFinished, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { newKeyPrefix } from '../../support/data/unique-names.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { connectedRedis } from '../../support/databases/redis-client.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
@@ -122,23 +123,33 @@ if (onFirestore)
     await (await connected({ redis, store: 'redis' })).subscribe('crm', () => {});
   });
 
+const [inRedis, inTwoTiers] = [{ store: 'redis' }, { store: 'two-tier' }] as const;
+const transactional = { transaction: true } as const;
+
 test.for([
-  ['another store', { store: 'two-tier' }, {}],
-  ['transaction: true', { store: 'redis' }, { transaction: true }],
+  ['only in Redis, and with another store', inRedis, {}, inTwoTiers, {}],
+  ['only in Redis, and with transaction: true', inRedis, {}, inRedis, transactional],
+  ['in the database, and with Redis alone', inTwoTiers, {}, inRedis, {}],
+  ['in the database, and with Redis alone', inRedis, transactional, inRedis, {}],
 ] as const)(
-  'keys that are only in Redis are not left behind by %s',
+  'keys are not left behind: %s (from %o, %o)',
   { tags: 'redis' },
-  async ([cause, settings, options]) => {
+  async ([cause, formerSettings, formerOptions, settings, options]) => {
     const redis = await connectedRedis(inject('redisUrl'));
     onTestFinished(() => redis.destroy());
-    await leave(await connectedAnew({ redis, store: 'redis' }), () => {}, 'moved');
+    const moved = `${newKeyPrefix()}moved`;
+    const former = await connectedAnew({ redis, ...formerSettings });
+    const startFormer = () =>
+      former.receive('crm', () => {}, { consumer: moved, ...formerOptions });
+    for (const _ of [1, 2]) await (await startFormer()).close();
     const ptk = await connected({ redis, ...settings });
-    const start = (consumer: string) => ptk.subscribe('crm', () => {}, { consumer, ...options });
-    const { message } = await start('moved').catch((error) => error);
-    expect(message).toContain(`has kept its keys only in Redis, and with ${cause}`);
-    await (await start('fresh')).close();
+    const start = (consumer: string) => ptk.subscribe('erp', () => {}, { consumer, ...options });
+    const { message } = await start(moved).catch((error) => error);
+    expect(message).toContain(`has kept its keys ${cause}`);
+    await (await start(`${moved}-fresh`)).close();
 
-    expect(await redis.del(message.split('redis-cli DEL ')[1])).toBe(1);
-    await start('moved');
+    expect(await redis.del(message.split('redis-cli -c DEL ')[1])).toBe(1);
+    await start(moved);
+    await expect(startFormer()).rejects.toThrow('has kept its keys');
   },
 );

@@ -47,7 +47,7 @@ describe('clients and stores passed to connect', () => {
       const redis = await connectedRedis(inject('redisUrl'));
       const ptk = await connectedAnew({ redis, store });
       const { got, handle, until } = recorder();
-      await ptk.subscribe('orders', handle);
+      await ptk.subscribe('orders', handle, { consumer: newKeyPrefix() });
       const message = { key: `${newKeyPrefix()}order`, text: 'once' };
       await ptk.publish('orders', message);
       await until(1);

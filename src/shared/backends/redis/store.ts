@@ -15,15 +15,15 @@ export interface RedisStore extends KeyStore {
   /** Writes nothing. @throws INVALID_SETTINGS if the server evicts keys; STORE_UNAVAILABLE */
   checkEviction?(): Promise<void>;
   /**
-   * Records that a consumer keeps its keys only in Redis, if it does.
-   * @returns the Redis key of that record, or an empty string if there is none
+   * Where a consumer has kept its keys, which is empty if unknown, and the Redis key that says so.
+   * @param place is recorded unless a place is known
    * @throws STORE_UNAVAILABLE
    */
-  keyPlace?(consumer: string, isRedis: boolean): Promise<string>;
+  keyPlace?(consumer: string, place?: string): Promise<{ place: string; record: string }>;
 }
 
-const keyPlaceScript = script(`if ARGV[1]=='true' then redis.call('SET',KEYS[1],'redis') end
-return redis.call('GET',KEYS[1])=='redis' and KEYS[1] or ''`);
+const keyPlaceScript = script(`if ARGV[1]~='' then redis.call('SET',KEYS[1],ARGV[1],'NX') end
+return (redis.call('GET',KEYS[1]) or '')..' '..KEYS[1]`);
 
 export function redisStore(client: RedisClient, prefix: string): RedisStore {
   const { keep, read } = duplicatesInRedis(client, prefix);
@@ -33,9 +33,12 @@ export function redisStore(client: RedisClient, prefix: string): RedisStore {
     duplicates: keep,
     duplicatesIn: read,
     checkEviction: () => checkEviction(client, `${prefix}ptk:check:probe`),
-    keyPlace: (consumer, isRedis) =>
-      scriptsOn(client, 'redisStore').run(keyPlaceScript, `${prefix}ptk:key-place:${consumer}`, [
-        String(isRedis),
-      ]),
+    async keyPlace(consumer, place = '') {
+      const key = `${prefix}ptk:key-place:${consumer}`;
+      // The reply has the key, because the client may add a prefix.
+      const reply = await scriptsOn(client, 'redisStore').run(keyPlaceScript, key, [place]);
+      const end = reply.indexOf(' ');
+      return { place: reply.slice(0, end), record: reply.slice(end + 1) };
+    },
   };
 }

@@ -47,6 +47,13 @@ test('subscribe and receive refuse a client that was passed in', async () => {
   await expect(ptk.receive('pushed', () => {}, { topic: 'orders' })).rejects.toMatchObject(refusal);
 });
 
+test('a program that was refused can use the server as a cache, as the error advises', async () => {
+  const start = async (store: 'redis' | 'two-tier') =>
+    (await connectedAnew({ redis, store })).subscribe('orders', () => {});
+  await expect(start('redis')).rejects.toThrow("store: 'two-tier'");
+  await expect(start('two-tier')).resolves.toBeDefined();
+});
+
 test('a worker starts while Redis is down', async () => {
   const down = () => Promise.reject(new Error('down'));
   const client: RedisClient = { isOpen: true, eval: down, evalSha: down };
