@@ -9,6 +9,7 @@ import { fifoOptions } from '../../shared/fifo/options.ts';
 import { formerConsumersOf } from '../../shared/registry/decide.ts';
 import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
 import type { RuntimeContext } from '../context/context.ts';
+import { probe } from '../context/readiness.ts';
 import type { SubscriptionConfig } from './subscription.ts';
 
 /** The subscriptions that a process starts within this time share one read of the registry. */
@@ -93,22 +94,26 @@ function createCheck({ config, store, redis, resources, system: { clock }, log }
   return async ({ name, consumer }: SubscriptionConfig) => {
     if (!config.registers) return undefined;
     const own = { consumer: consumer.name, subscription: shortName(name) };
-    const attempt = <T>(work: Promise<T>, level: 'warn' | 'debug' = 'warn') =>
-      withTimeout(clock, fifoOptions.storeTimeoutMs.default, 'the store', work).catch(
-        logFailure(log, level, 'earlier settings of the subscription not checked', own),
-      );
-    const usesRedis = config.isRedisImplied && consumer.mode === 'lease';
-    // With its own store of keys, a program may have no database.
-    const refusal = await attempt(refusalOf(own, usesRedis), config.hasDatabase ? 'warn' : 'debug');
+    const unchecked = (level: 'warn' | 'debug') =>
+      logFailure(log, level, 'earlier settings of the subscription not checked', own);
+    const finding = refusalOf(own, config.isRedisImplied && consumer.mode === 'lease');
+    const { default: timeoutMs } = fifoOptions.storeTimeoutMs;
+    const refusal = await withTimeout(clock, timeoutMs, 'the database', finding).catch(
+      // With its own store of keys, a program may have no database.
+      unchecked(config.hasDatabase ? 'warn' : 'debug'),
+    );
     if (refusal) throw invalid(refusal);
     if (!config.hasRedis || consumer.mode === 'off') return undefined;
 
     // Redis has this record, because a program with Redis alone may have no database.
-    const keyPlace = async (place?: string) => (await redis()).keyPlace?.(consumer.name, place);
+    const keyPlace = (place?: string) => {
+      const asking = redis().then((keys) => keys.keyPlace?.(consumer.name, place));
+      return probe(config.settings, clock, 'Redis', asking).catch(unchecked('warn'));
+    };
     const place = config.keyStore === 'redis' && consumer.mode === 'lease' ? 'redis' : 'database';
-    const earlier = await attempt(keyPlace());
+    const earlier = await keyPlace();
     if (!earlier || earlier.place === place) return undefined;
-    if (earlier.place === '') return () => attempt(keyPlace(place));
+    if (earlier.place === '') return () => keyPlace(place);
     const cause = consumer.mode === 'inbox' ? 'transaction: true' : 'another store';
     const move =
       place === 'redis'
