@@ -1,17 +1,13 @@
 import { backOffAfter, defaultBackOff } from '../src/shared/core/retry-policy.ts';
-import { isRefusingStatus } from '../src/shared/core/sink-failure.ts';
 
 export type ResponseHeaders = Pick<Headers, 'get'>;
 
 /**
- * Whether a sink's response rejects the message permanently. On a route only 422 does, because a
- * bad deploy of the sink can answer 400 or 405 to every message, which would break their order.
+ * Whether a sink's response rejects the message permanently. Only 422 does, because a bad deploy of
+ * the sink can answer 400 or 405 to every message, which would break their order.
  */
-export function isRefusal(status: number, headers: ResponseHeaders, isRoute: boolean): boolean {
-  if (headers.get('retry-after') !== null) return false;
-  if (isRoute) return status === 422;
-  return isRefusingStatus(status);
-}
+export const isRefusal = (status: number, headers: ResponseHeaders): boolean =>
+  status === 422 && headers.get('retry-after') === null;
 
 /** A whole stream waits behind its message, so one response must not stop it for days. */
 const longestDelayMs = 3_600_000;

@@ -47,9 +47,9 @@ function accessAdvice(audience: string, authorization: string | undefined): stri
 }
 
 /**
- * Posts the original push envelope. A 2xx means processed. A 4xx that concerns the message and has
- * no `Retry-After` rejects the message permanently. Any other response is a failed attempt, even
- * with `Retry-After`, so that the attempt limits end the retries.
+ * Posts the original push envelope. A 2xx means processed. A 422 without `Retry-After` rejects the
+ * message permanently. Any other response is a failed attempt, even with `Retry-After`, so that
+ * the attempt limits end the retries.
  * @throws INVALID_SETTINGS
  */
 export async function httpSink(
@@ -97,7 +97,7 @@ export async function httpSink(
       status === 401 || status === 403 ? `; ${accessAdvice(audience, authorization)}` : '';
     const text = `the sink ${url.origin} answered ${status}${advice}`;
     const delayMs = retryDelayOf(headers, attempt, system.clock.nowMs());
-    const error = isRefusal(status, headers, isRoute)
+    const error = isRefusal(status, headers)
       ? new ToolkitError('REFUSED', text)
       : new ToolkitError('SERVICE_UNAVAILABLE', text, undefined, delayMs);
     throw withExternalCause(error, {

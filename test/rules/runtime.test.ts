@@ -57,11 +57,9 @@ describe('the runtime', () => {
         callsIn(text.slice(Number(start), Number(end)), deadLetterFactory).length > 0,
     );
     expect(deciding.map(({ id }) => nameOf(id))).toEqual(['deadLettersOf']);
-    expect(
-      programs.filter((other) =>
-        /config\.deadLetterTopic|withoutDeadLetterTopic ===/.test(textOf(other)),
-      ),
-    ).toEqual([path]);
+    expect(programs.filter((other) => /config\.deadLetterTopic/.test(textOf(other)))).toEqual([
+      path,
+    ]);
   });
 
   test.each([

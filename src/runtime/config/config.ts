@@ -5,6 +5,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import type { RecordStore } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
+import { foreverMs } from '../../shared/failures/dead-letters/decide-body.ts';
 import { explicitPostgresOf, type PostgresAddress } from './decide-database.ts';
 import { emulationOf } from './emulation.ts';
 import {
@@ -69,11 +70,6 @@ const functionPreset = {
   setsUpEmulator: false,
   /** Whether dead letters are records in the store. */
   recordsDeadLetters: false,
-  /**
-   * What happens to a dead letter without a record and a topic: it is logged and acked, or stays
-   * where it is.
-   */
-  withoutDeadLetterTopic: 'drop' as 'drop' | 'keep',
   /** Where messages wait if they arrive faster than their stream is processed. */
   bursts: 'park' as 'park' | 'wait',
   /**
@@ -110,7 +106,6 @@ export const presets = {
     sharesEndpoint: false,
     setsUpEmulator: true,
     recordsDeadLetters: true,
-    withoutDeadLetterTopic: 'keep',
     bursts: 'wait',
     allowsAnyTarget: true,
     trustsErrorCodes: false,
@@ -324,7 +319,7 @@ export function configOf(program: Program, environment: Environment, overrides: 
         preset.recordsDeadLetters &&
         !lacksDatabase &&
         (keyStore === 'database' || keyStore === 'two-tier'),
-      keepMs: (overrides.deadLetterRetentionDays ?? 90) * 86_400_000,
+      keepMs: Math.min((overrides.deadLetterRetentionDays ?? Infinity) * 86_400_000, foreverMs),
     },
     /** Whether a stored failure has the message and stack of its error. */
     errorDetails: overrides.errorDetails ?? settings.ERROR_DETAILS === 'on',

@@ -140,8 +140,8 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
       return once(task.id, () => deadLettered(parts, task, error));
     }
   }
+  let message: OutgoingMessage | undefined;
   const end = await once(task.id, async (): Promise<Released> => {
-    let message: OutgoingMessage | undefined;
     try {
       if (!body) throw task.error;
       message = messageToRelease(await unpack(payloads, body));
@@ -152,12 +152,15 @@ async function releaseTask(parts: Releasing, task: ReadTask): Promise<Released> 
       return deadLettered(parts, task, error, message);
     }
   });
-  if (body && 'payload' in body && end.kind === 'published')
-    await removePayload(parts, body.payload);
+  if (body && 'payload' in body && hasLeft(end, message)) await removePayload(parts, body.payload);
   return end;
 }
 
 const busy = () => new ToolkitError('IN_PROGRESS', 'another dispatch is releasing the message');
+
+/** A dead letter holds its message if that could be read, and otherwise refers to the payload. */
+const hasLeft = ({ kind }: Released, message: OutgoingMessage | undefined): boolean =>
+  kind === 'published' || (kind === 'deadLettered' && message !== undefined);
 
 /** Removes an unreferenced payload. If that fails, its TTL removes it. */
 const removePayload = ({ payloads, log }: Releasing, payload: PayloadRef): Promise<void> =>
@@ -311,7 +314,7 @@ async function publishEntry(
     return isRemoved && !record.recurrence ? end : put;
   }
   if (put.record.state === 'pending') await createEntryTask(scheduler, put.record);
-  else if (record.payload && end.kind === 'published') await removePayload(parts, record.payload);
+  else if (record.payload && hasLeft(end, message)) await removePayload(parts, record.payload);
   return end;
 }
 

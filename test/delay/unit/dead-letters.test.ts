@@ -72,6 +72,16 @@ describe('the dead letter of a message with a stored payload', () => {
     },
   );
 
+  test.each([
+    ['a task alone', byMessage],
+    ['the ledger', underId],
+  ])('scheduled with %s takes the place of the payload', async (_, schedule) => {
+    const { failure, dispatched, only, storedBytes } = await setUp(schedule, 1);
+    failure.publish = refused;
+    await dispatched(only);
+    expect(await storedBytes()).toBeUndefined();
+  });
+
   test('waits for the payload store if the ledger entry was deleted', async () => {
     const { left, only, failing: payloads } = await setUp(underId, 0);
     const { dispatched, deadLetters } = setUpDelay({}, { payloads });

@@ -180,14 +180,11 @@ describe('an HTTP sink', () => {
     await expect(post(status)).resolves.toBeUndefined();
   });
 
-  test.each([400, 402, 405, 406, 410, 411, 412, 413, 414, 415, 422, 451])(
-    'that returns %d fails permanently',
-    async (status) => {
-      await expect(post(status)).rejects.toMatchObject({ code: 'REFUSED' });
-    },
-  );
+  test('that returns 422 fails permanently', async () => {
+    await expect(post(422)).rejects.toMatchObject({ code: 'REFUSED' });
+  });
 
-  test.each([401, 403, 404, 407, 408, 409, 421, 423, 425, 429, 500, 502, 503, 504])(
+  test.each([400, 401, 403, 404, 405, 409, 410, 413, 415, 421, 423, 429, 451, 500, 503])(
     'that returns %d is retried',
     async (status) => {
       await expect(post(status)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });

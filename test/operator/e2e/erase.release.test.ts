@@ -277,7 +277,7 @@ test.each([
   expect([runs, await idsWith(ptk, secret)]).toEqual([2, []]);
 });
 
-test('the large bodies of a finished retry and a discarded dead letter are erased, however old', async () => {
+test('large bodies that have outlived a retry and a dead letter are erased, however old', async () => {
   const stage = await openErasing(120 * minute);
   const ptk = await stage.start();
   await ptk.subscribe('dead', () => deadLetter('refused', 'no'), { topic: 'orders' });
@@ -294,9 +294,11 @@ test('the large bodies of a finished retry and a discarded dead letter are erase
   const leave = async (key: string) => {
     await ptk.publish('orders', { key, text: large(secret) });
     await ptk.settled();
+    const restoreBodies = await storedIn(ptk, 'payloads').snapshot();
     await ptk.deadLetters.discard({ key });
     await stage.time.advance(2_000);
     await ptk.settled();
+    await restoreBodies();
   };
   await leave('old');
   await stage.time.advance(115 * minute);

@@ -4,11 +4,14 @@ import { fifoService } from '../../../functions/fifo.ts';
 import { streamCommandsOf } from '../../../src/operator/streams/runtime-commands.ts';
 import { configOf, type Overrides } from '../../../src/runtime/config/config.ts';
 import type { Program } from '../../../src/runtime/config/settings.ts';
+import { deadLettersOf } from '../../../src/runtime/context/dead-letters.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
+import { deadLetter } from '../../../src/shared/core/delivery.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import { patientSystem } from '../../support/time/patient-system.ts';
@@ -102,6 +105,21 @@ describe('a runtime', () => {
       expect(getMetadata).not.toHaveBeenCalled();
     },
   );
+
+  test('of a function refuses a dead letter that it can keep nowhere', async () => {
+    const { runtime } = runtimeOn('relay', {}, { store: memoryRecordStore(patientSystem.clock) });
+    const context = {
+      ...runtime,
+      log: silentLog,
+      system: patientSystem,
+      storesDeadLetters: async () => false,
+    };
+    const letters = deadLettersOf(context as never, { consumer: 'c', mode: 'off' });
+    await expect(letters.publish(testMessage(), deadLetter('refused', 'no'))).rejects.toThrow(
+      'set DEAD_LETTER_TOPIC',
+    );
+    expect(await letters.refuses()).toBe(true);
+  });
 
   test('stores a message that a command skips, though it knows no dead-letter topic', async () => {
     const { runtime, publisher } = runtimeOn('connect', {}, { relay: false });

@@ -27,6 +27,7 @@ type Name =
   | 'delays'
   | 'outbox'
   | 'parked'
+  | 'payloads'
   | 'relays'
   | 'retries'
   | 'streams'

@@ -53,6 +53,7 @@ export const storeDependent: readonly string[] = [
   // retention and erasure.
   'test/failures/integration/retries.release.test.ts',
   'test/failures/integration/stored-retries.test.ts',
+  'test/failures/integration/large-bodies.test.ts',
   'test/connect/integration/release.long.test.ts',
   'test/fifo/integration/forwarded-order.test.ts',
   'test/fifo/integration/long-names.long.test.ts',

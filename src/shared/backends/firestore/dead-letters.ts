@@ -8,6 +8,7 @@ import type {
   DeadLetterRecord,
   DeadLetterStore,
 } from '../../failures/dead-letters/store.ts';
+import { recordsWithBodies } from './bodies.ts';
 import {
   dueBy,
   orderOf,
@@ -18,7 +19,7 @@ import {
 } from './due-order.ts';
 import { withStoreErrors } from './errors.ts';
 import { runQuery } from './queries.ts';
-import { firestoreRecordStore, recordsIn } from './records.ts';
+import { recordsIn } from './records.ts';
 
 const pathOf: Readonly<Record<string, string>> = {
   errorName: 'failure.name',
@@ -52,7 +53,7 @@ export function firestoreDeadLetterStore(
   prefix = '',
 ): DeadLetterStore {
   const collection = db.collection(`${prefix}ptk-dead-letters`);
-  const records = firestoreRecordStore<DeadLetterRecord>(db, clock, collection.path);
+  const { records } = recordsWithBodies<DeadLetterRecord>(db, collection, clock, prefix);
   return {
     ...withOrders(records, (record) => ({
       retryOrder: record.state === 'retrying' ? retryOrderOf(record, record.dueAtMs) : null,

@@ -165,7 +165,7 @@ const isOf = (document: DocumentSnapshot, { sha256, of }: Pick<Chunk, 'sha256' |
   document.get('bytes') instanceof Uint8Array;
 
 /** Timestamps are recognised by shape, because another copy of the client has its own class. */
-function expireAtMsOf(document: DocumentSnapshot): number {
+export function expireAtMsOf(document: DocumentSnapshot): number {
   const expireAt: { toMillis?: () => number } | undefined = document.get('expireAt');
   return expireAt?.toMillis?.() ?? 0;
 }

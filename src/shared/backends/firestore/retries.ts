@@ -1,6 +1,7 @@
 import type { Firestore } from '@google-cloud/firestore';
 import type { Clock } from '../../core/ports.ts';
 import type { RetryRecord, RetryStore } from '../../failures/retries/store.ts';
+import { recordsWithBodies } from './bodies.ts';
 import {
   dueBy,
   firstDueAtMs,
@@ -11,9 +12,8 @@ import {
   withoutOrders,
 } from './due-order.ts';
 import { withStoreErrors } from './errors.ts';
-import { listedRecords } from './listed-records.ts';
 import { runQuery } from './queries.ts';
-import { firestoreRecordStore, recordsIn } from './records.ts';
+import { recordsIn } from './records.ts';
 import { storeClock } from './store-clock.ts';
 
 /**
@@ -27,7 +27,7 @@ export function firestoreRetryStore(
   prefix = '',
 ): RetryStore {
   const collection = db.collection(`${prefix}ptk-retries`);
-  const records = firestoreRecordStore<RetryRecord>(db, clock, collection.path);
+  const { records, remove } = recordsWithBodies<RetryRecord>(db, collection, clock, prefix);
   const { nowMs, asked } = storeClock(clock);
   return {
     nowMs,
@@ -35,7 +35,7 @@ export function firestoreRetryStore(
       retryOrder: retryOrderOf(record, record.dueAtMs),
       ...(record.queue !== '' && { queueOrder: orderOf(record.queue, record.position) }),
     })),
-    remove: listedRecords(collection).remove,
+    remove,
     async due(owner, limit, fromMs) {
       const { docs } = await asked(() =>
         runQuery(dueBy(collection, owner, nowMs(), fromMs).limit(limit).select()),

@@ -123,18 +123,26 @@ export function extendedRecordStore<R extends Revised>(
 /**
  * A record store that wakes the watches of its table, in all processes, after it has written a
  * record that `isWork`.
+ * @param also further members of the `WITH` clause of each put, in which `written` has its row
  */
 export function notifyingRecordStore<R extends Revised>(
   server: Server,
   table: Table<R>,
   isWork: (record: R) => boolean,
+  also?: Sql,
 ): RecordStore<R> {
-  const plain = postgresRecordStore(server, table);
+  const plain = also
+    ? extendedRecordStore(
+        server,
+        table,
+        (write) => sql`WITH written AS (${write})${also} TABLE written`,
+      )
+    : postgresRecordStore(server, table);
   const notifying = extendedRecordStore(
     server,
     table,
     (write) =>
-      sql`WITH written AS (${write}) SELECT ${server.notifying(table.tableName)} AS notified FROM written`,
+      sql`WITH written AS (${write})${also ?? raw('')} SELECT ${server.notifying(table.tableName)} AS notified FROM written`,
   );
   return {
     get: plain.get,

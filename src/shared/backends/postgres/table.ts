@@ -61,7 +61,7 @@ export type Found<R> = Stored<R> &
 
 export type Table<R> = ReturnType<typeof createTable<R>>;
 
-/** About 8,000 years, which keeps every expiry within the range of `timestamptz`. */
+/** About 8,000 years, within the range of `timestamptz`. A row that is kept longer has no expiry. */
 const longestKeepMs = 2.5e14;
 
 /** Rounds up to ten minutes, unless the row is kept for less than a day. */
@@ -105,7 +105,7 @@ export function createTable<R>(
       expected: expected === undefined ? null : storedName(expected),
       record: json,
       body,
-      keep_ms: keepMs === 'forever' ? null : String(Math.min(keepMs, longestKeepMs)),
+      keep_ms: keepMs === 'forever' || keepMs > longestKeepMs ? null : String(keepMs),
     };
     for (const [column, [, read]] of derived) values[column] = textOfColumn(read(record));
     return values;

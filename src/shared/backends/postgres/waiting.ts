@@ -1,23 +1,31 @@
 import type { RecordStore, Revised } from '../../core/ports.ts';
+import {
+  decideBodyChange,
+  endedMeanwhile,
+  ownBodyOf,
+} from '../../failures/dead-letters/decide-body.ts';
 import type {
+  BodyHolder,
   DeadLetterQuery,
   DeadLetterStore,
   RetryOwner,
 } from '../../failures/dead-letters/store.ts';
 import type { RetryStore } from '../../failures/retries/store.ts';
+import { droppingBody, keepingBody } from './bodies.ts';
 import { storedName } from './decide.ts';
 import { dueByOwner } from './due.ts';
 import { notifyingRecordStore } from './records.ts';
 import type { Server } from './server.ts';
 import { instant, joined, raw, type Sql, sql } from './sql.ts';
-import { type Found, storedOfRow, type Table } from './table.ts';
+import { type Found, hasId, storedOfRow, type Table } from './table.ts';
 import type { Tables } from './tables.ts';
 
 const listed = <R>(found: Found<R>) => ({ ...storedOfRow(found), id: found.id });
 
 /** The records of a table in which those that are `isWork` wait for their due time. */
-function waitingRecords<R extends Revised & RetryOwner & { readonly dueAtMs: number }>(
+function waitingRecords<R extends Revised & RetryOwner & BodyHolder & { readonly dueAtMs: number }>(
   server: Server,
+  tables: Tables,
   table: Table<R>,
   isWork: (record: R) => boolean,
 ) {
@@ -27,7 +35,17 @@ function waitingRecords<R extends Revised & RetryOwner & { readonly dueAtMs: num
     get,
     put(id, record, ...rest) {
       if (isWork(record)) expect(record);
-      return put(id, record, ...rest);
+      const change = decideBodyChange(record, ...rest, server.clock.nowMs());
+      if (!change) return put(id, record, ...rest);
+      const { keep, drop, isNew } = change;
+      const checking = async () => {
+        if (isNew && keep && (await tables.payloads.count(hasId([keep.id]))) === 0)
+          throw endedMeanwhile(id);
+      };
+      const also = sql`${droppingBody(tables, drop)}${keepingBody(server, tables, change)}`;
+      return checking().then(() =>
+        notifyingRecordStore(server, table, isWork, also).put(id, record, ...rest),
+      );
     },
   };
   return { records, ...queries };
@@ -37,9 +55,11 @@ function waitingRecords<R extends Revised & RetryOwner & { readonly dueAtMs: num
  * Messages that wait for a retry, the timers of streams, and the tasks of delayed messages, in the
  * table `retries`.
  */
-export function postgresRetryStore(server: Server, { retries }: Tables): RetryStore {
+export function postgresRetryStore(server: Server, tables: Tables): RetryStore {
+  const { retries } = tables;
   const { records, due, nextDueAtMs, watch } = waitingRecords(
     server,
+    tables,
     retries,
     ({ runId }) => runId === '',
   );
@@ -50,8 +70,14 @@ export function postgresRetryStore(server: Server, { retries }: Tables): RetrySt
     pollsWatches: true,
     nowMs: server.clock.nowMs,
     due: (owner, limit, fromMs) => due(owner, server.clock.start(), limit, fromMs),
-    async remove(id, version) {
-      const deleting = () => server.run(retries.remove([id], sql`t.version::text = ${version}`));
+    async remove(id, version, message) {
+      const body = ownBodyOf(message);
+      const deleting = () => {
+        const row = retries.remove([id], sql`t.version::text = ${version}`);
+        return server.run(
+          body ? sql`WITH written AS (${row})${droppingBody(tables, body)} TABLE written` : row,
+        );
+      };
       // Once the row is deleted, no process will revisit it. So retry after a lost response: the
       // caller needs a result to do its follow-up work.
       return (await deleting().catch(deleting)).length > 0;
@@ -88,9 +114,11 @@ export function matching(query: DeadLetterQuery): Sql {
 }
 
 /** Dead letters in the table `dead_letters`. */
-export function postgresDeadLetterStore(server: Server, { deadLetters }: Tables): DeadLetterStore {
+export function postgresDeadLetterStore(server: Server, tables: Tables): DeadLetterStore {
+  const { deadLetters } = tables;
   const { records, due, watch } = waitingRecords(
     server,
+    tables,
     deadLetters,
     ({ state, runId }) => state === 'retrying' && runId === '',
   );

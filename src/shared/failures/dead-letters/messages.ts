@@ -1,29 +1,26 @@
-import { rethrowUnless } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
 import type { PayloadStore } from '../../core/ports.ts';
-import { keepLonger, payloadRef } from '../../delay/payloads.ts';
-import type { DeadLetterRecord, StoredMessage } from './store.ts';
+import { payloadRef } from '../../delay/payloads.ts';
+import { unattachedKeepMs } from './decide-body.ts';
+import type { BodyHolder, StoredMessage } from './store.ts';
 
 /**
  * A larger body goes to the payload store, so that pages of records and lease renewals stay small.
  */
 const inlineBytes = 65_536;
-/** A body must outlive its record, whose expiry moves with each write and is applied late. */
-const outliveMs = 7 * 86_400_000;
 
-/** @throws STORE_UNAVAILABLE */
+/** @param payloadId from `bodyIdOf` @throws STORE_UNAVAILABLE */
 export async function storeMessage(
   payloads: PayloadStore,
   payloadId: string,
   message: Message,
-  keepMs: number,
 ): Promise<StoredMessage> {
   const { messageId, subscription: source, publishTimeMs = 0, orderingKey, data } = message;
   const attributes = JSON.stringify(message.attributes);
   const head = { messageId, source, publishTimeMs, orderingKey, attributes };
   if (data.length <= inlineBytes) return { ...head, data: Buffer.from(data), payload: null };
   const payload = payloadRef(payloadId, data);
-  await payloads.put(payload, data, keepMs + outliveMs);
+  await payloads.put(payload, data, unattachedKeepMs);
   return { ...head, data: null, payload };
 }
 
@@ -47,14 +44,15 @@ export async function loadMessage(payloads: PayloadStore, stored: StoredMessage)
   return { message, isWhole: Boolean(data) };
 }
 
-/** Call it before a write that extends the record's life. @throws STORE_UNAVAILABLE */
-export async function extendBody(
+/**
+ * Deletes the body of a message whose write did not apply. If that fails, the body expires.
+ * @param current the stored record, which may follow from that write if its response was lost
+ */
+export async function removeUnattached(
   payloads: PayloadStore,
-  { message, keepMs }: Pick<DeadLetterRecord, 'message' | 'keepMs'>,
+  message: StoredMessage | null,
+  current: BodyHolder | undefined,
 ): Promise<void> {
-  try {
-    if (message?.payload) await keepLonger(payloads, message.payload, keepMs + outliveMs);
-  } catch (error) {
-    rethrowUnless(error, 'PAYLOAD_MISSING');
-  }
+  if (message?.payload && message.payload.id !== current?.message?.payload?.id)
+    await payloads.remove(message.payload).catch(() => {});
 }

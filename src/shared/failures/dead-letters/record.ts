@@ -12,9 +12,10 @@ import {
   reasonsOfCommands,
   storedDetail,
 } from './decide.ts';
+import { bodyIdOf, unattachedKeepMs } from './decide-body.ts';
 import { isHandledMeanwhile } from './decide-handled.ts';
 import { cursorOf, type Keyed, readLaterRuns, readRun } from './later-runs.ts';
-import { storeMessage } from './messages.ts';
+import { removeUnattached, storeMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import type { DeadLetterRecord, RetryOwner } from './store.ts';
 
@@ -42,29 +43,35 @@ export async function recordDeadLetter(
   const deadAtMs = system.clock.nowMs();
   let current = await settledGet(parts, id);
   if (current?.record.state === 'closed' && (await isRemoved?.(message))) return 'removed';
+  const opId = system.randomId();
   const letter: NewDeadLetter = {
     ...identity,
     keepMs,
     topic,
     imported: false,
     ...history,
-    opId: system.randomId(),
+    opId,
     reason: verdict.reason,
     detail: storedDetail(verdict.detail),
     deadAtMs,
-    message: await storeMessage(payloads, `dead-${id}`, message, keepMs),
+    message: await storeMessage(payloads, bodyIdOf('dead', id, opId), message),
   };
+  const leave = () => removeUnattached(payloads, letter.message, current?.record).then(() => false);
   // Protection: a skipped message that has been handled does not become a dead letter again.
-  if (await isCopyOfHandled(parts, letter, message)) return false;
+  if (await isCopyOfHandled(parts, letter, message)) return leave();
   for (;;) {
     if (current) refuseUnreadable(current.record, `the dead letter ${id}`);
     if (mayPrecedeRetry(current, letter.reason) && isHandled(await readRun(parts, letter), message))
-      return false;
+      return leave();
     const write = decideRecord(current, letter);
-    if (!write) return false;
+    if (!write) return leave();
     const put = await settledPut(parts, id, write, versionOrAbsent(current), keepMs);
     if (put.kind === 'applied') return current?.record.state !== 'dead';
     ({ current } = put);
+    // The write may have been applied unseen, and a later one may have deleted its body.
+    const { payload } = letter.message ?? {};
+    if (payload && payload.id !== current?.record.message?.payload?.id)
+      await payloads.put(payload, message.data, unattachedKeepMs);
   }
 }
 

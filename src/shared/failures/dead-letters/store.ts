@@ -18,6 +18,16 @@ export type StoredMessage = {
 };
 
 /**
+ * A record with a message (**wire**). Its store keeps a large body for as long as the record, and
+ * `put` throws PAYLOAD_MISSING for a new record whose body is gone.
+ */
+export type BodyHolder = {
+  readonly message: StoredMessage | null;
+  /** The body of an earlier `message`. The store deletes it together with the write. */
+  readonly droppedBody?: PayloadRef;
+};
+
+/**
  * One dead letter (**wire**). Every write sets every field; the optional ones are missing from
  * earlier records.
  */
@@ -55,10 +65,11 @@ export type DeadLetterRecord = {
   readonly starts: number;
   /** While `retrying`: when a process should next look at it. */
   readonly dueAtMs: number;
-  /** How long it is kept after each write. */
+  /** How long it is kept after each write; `foreverMs` without a retention. */
   readonly keepMs: number;
   /** `null` once it is closed. */
   readonly message: StoredMessage | null;
+  readonly droppedBody?: PayloadRef;
   /**
    * The full name of the dead-letter topic that got a copy, or from which it was imported; empty if
    * there is none.

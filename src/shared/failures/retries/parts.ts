@@ -19,10 +19,3 @@ export type WaitParts = {
   readonly checkEveryMs: number;
   readonly log: Log;
 };
-
-/**
- * How long from now a large body is kept: beyond its due time by the longest time for which a
- * consumer may be down.
- */
-export const bodyKeepMs = (dueAtMs: number, nowMs: number): number =>
-  Math.max(dueAtMs - nowMs, 0) + 90 * 86_400_000;

@@ -69,7 +69,8 @@ export function createStoredTasks(given: Omit<WaitParts, 'owner' | 'checkEveryMs
     },
     async remove(name) {
       const { recordId, stored } = await find(name);
-      if (stored?.record.runId === '') await store.remove(recordId, stored.version);
+      if (stored?.record.runId === '')
+        await store.remove(recordId, stored.version, stored.record.message);
     },
     exists: async (name) => (await find(name)).stored !== undefined,
     stateOf: async () => 'running',
