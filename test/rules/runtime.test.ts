@@ -31,7 +31,7 @@ const storeFactory =
   /^((firestore|redis|rest|twoTier|memory)\w*(Store|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
   /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Outbox|(Runtime)?(Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|createTransactionalFifo)$/;
-const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
+const deadLetterFactory = /^(deadLetterTopic|deadLetterCopies|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {
   test('alone constructs stores', () => {

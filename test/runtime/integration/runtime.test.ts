@@ -8,7 +8,6 @@ import { deadLettersOf } from '../../../src/runtime/context/dead-letters.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
-import { deadLetter } from '../../../src/shared/core/delivery.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -115,9 +114,9 @@ describe('a runtime', () => {
       storesDeadLetters: async () => false,
     };
     const letters = deadLettersOf(context as never, { consumer: 'c', mode: 'off' });
-    await expect(letters.publish(testMessage(), deadLetter('refused', 'no'))).rejects.toThrow(
-      'set DEAD_LETTER_TOPIC',
-    );
+    await expect(
+      letters.publish(testMessage(), { kind: 'deadLetter', reason: 'refused', detail: 'no' }),
+    ).rejects.toThrow('set DEAD_LETTER_TOPIC');
     expect(await letters.refuses()).toBe(true);
   });
 
