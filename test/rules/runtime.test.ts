@@ -31,7 +31,7 @@ const storeFactory =
   /^((firestore|redis|rest|twoTier|memory)\w*(Store|Ledger|Transactions|Cache|Inspection|Database)|duplicatesIn\w+)$/;
 const layerFactory =
   /^(create(Executor|KeyLayer|Dedup|DedupFifo|Fifo|FifoCommands|Outbox|(Runtime)?(Sequencer|Relay)|Delay|Delays|DelaysWithin|DelayStatus|Release|Repair|Push)|start(Relay|RuntimeRelay|Pull|SharedPull|Sources)|redrive|createFifoHandler|createTransactionalFifo)$/;
-const deadLetterFactory = /^(deadLetterTopic|rejectedDeadLetters)$/;
+const deadLetterFactory = /^(deadLetterTopic|deadLetterCopies|rejectedDeadLetters)$/;
 
 describe('the runtime', () => {
   test('alone constructs stores', () => {
@@ -57,11 +57,9 @@ describe('the runtime', () => {
         callsIn(text.slice(Number(start), Number(end)), deadLetterFactory).length > 0,
     );
     expect(deciding.map(({ id }) => nameOf(id))).toEqual(['deadLettersOf']);
-    expect(
-      programs.filter((other) =>
-        /config\.deadLetterTopic|withoutDeadLetterTopic ===/.test(textOf(other)),
-      ),
-    ).toEqual([path]);
+    expect(programs.filter((other) => /config\.deadLetterTopic/.test(textOf(other)))).toEqual([
+      path,
+    ]);
   });
 
   test.each([
