@@ -15,11 +15,7 @@ import {
 import { withOrderOfRetry } from '../../shared/failures/dead-letters/decide-order.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import type { DeadLetterInspection } from '../../shared/failures/dead-letters/inspection.ts';
-import {
-  extendBody,
-  type Loaded,
-  loadMessage,
-} from '../../shared/failures/dead-letters/messages.ts';
+import { type Loaded, loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import { inRetryOrder } from '../../shared/failures/dead-letters/retry-order.ts';
 import { countSelected, ofGroup, selected } from '../../shared/failures/dead-letters/selecting.ts';
@@ -157,7 +153,6 @@ export function createDeadLetterCommands(parts: CommandParts) {
   const retrying = (): Act => {
     const retrier = parts.newRetrier();
     return async (seen, batch) => {
-      await extendBody(payloads, seen.record);
       const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
       if (!owner) return publish(seen, batch, retrier);
       if (

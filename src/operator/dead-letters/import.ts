@@ -4,8 +4,9 @@ import { firstRev, isReadable, settledPut } from '../../shared/core/records.ts';
 import { forEachConcurrently } from '../../shared/core/time.ts';
 import { importIdOf } from '../../shared/failures/dead-letters/copies.ts';
 import { closed, storedDetail } from '../../shared/failures/dead-letters/decide.ts';
+import { bodyIdOf } from '../../shared/failures/dead-letters/decide-body.ts';
 import { hasHandledMessage } from '../../shared/failures/dead-letters/handled.ts';
-import { extendBody, storeMessage } from '../../shared/failures/dead-letters/messages.ts';
+import { removeUnattached, storeMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import { runsOf } from '../../shared/failures/dead-letters/record.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
@@ -113,13 +114,13 @@ async function importOne(
       !request.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
     const record = isHandled || (await isErased(open)) ? closed(open) : open;
     const put = await settledPut(parts, id, record, 'absent', record.keepMs);
-    if (put.kind !== 'applied') return put.current ? 'known' : 'left';
-    return record.state === 'dead' ? 'imported' : 'known';
+    if (put.kind === 'applied') return record.state === 'dead' ? 'imported' : 'known';
+    await removeUnattached(parts.payloads, open.message, put.current?.record);
+    return put.current ? 'known' : 'left';
   }
   if (!isReadable(found.record)) return 'left';
   if (found.record.state === 'closed' || found.record.topic === topic) return 'known';
   // Once the copy is acked, `redrive` can find the dead letter only by its topic.
-  await extendBody(parts.payloads, found.record);
   return (await updateDeadLetter(parts, found, ({ record }) => ({ ...record, topic })))
     ? 'known'
     : 'left';
@@ -149,11 +150,12 @@ async function recordOf(
     ...asDelivered(deadLetter, source, deadLetter.messageId),
     publishTimeMs: deadAtMs,
   };
+  const opId = parts.system.randomId();
   return {
     v: 1,
     rev: firstRev(nowMs),
     runId: '',
-    opId: parts.system.randomId(),
+    opId,
     leaseMs: 0,
     state: 'dead',
     ...keyed,
@@ -176,6 +178,6 @@ async function recordOf(
     topic,
     imported: true,
     batch: '',
-    message: await storeMessage(parts.payloads, `dead-${id}`, message, keepMs),
+    message: await storeMessage(parts.payloads, bodyIdOf('dead', id, opId), message),
   };
 }

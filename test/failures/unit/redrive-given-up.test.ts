@@ -70,7 +70,8 @@ describe('redrive of a message that Pub/Sub dead-lettered', () => {
       kept: 0,
       left: 0,
     });
-    expect([await deliverPublished(), ran]).toEqual([['processed'], ['a']]);
+    // Without the reset, this second failure would be the last.
+    expect([await deliverPublished(), ran]).toEqual([['failed'], []]);
   });
 
   test('keeps the sequence number', async () => {

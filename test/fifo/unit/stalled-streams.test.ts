@@ -92,7 +92,8 @@ describe('a failing stream message', () => {
     } as const;
     const world = fifoProcesses('park');
     const handle = recording(ack('processed'), new Error('sink down'), new Error('sink down'));
-    const worker = world.process({ gaps })(handle);
+    const retry = { attempts: 10, minMs: 1_000, maxMs: 1_000 };
+    const worker = world.process({ gaps, retry })(handle);
     for (const number of [1, 2, 3]) await worker(numbered(number), context());
     const sweepPastGapTimeout = async () => {
       for (let minute = 0; minute < 9; minute++) {

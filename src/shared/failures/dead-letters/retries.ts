@@ -26,7 +26,6 @@ import { type Claim, type DedupRecord, isWithinTtl, leaseLeftMs } from '../../de
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { decideRerun } from '../../dedup/redrive.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
-import type { BodyMemory } from '../../execution/body-memory.ts';
 import { phaseOfRun } from '../../execution/decide.ts';
 import {
   type Claimed,
@@ -45,7 +44,7 @@ import { afterRetry, decideStart, dueBehind, queueNameOf, withoutRetryLease } fr
 import { isDueInReplay, isHandledMeanwhile, retryRoundOf } from './decide-handled.ts';
 import { giveUpEarlierRounds } from './earlier-rounds.ts';
 import { readLaterRuns, readRun } from './later-runs.ts';
-import { extendBody, loadMessage } from './messages.ts';
+import { loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { runsOf } from './record.ts';
 import { createRetryOrder } from './retry-order.ts';
@@ -61,7 +60,6 @@ export type DeadLetterRetryParts = DeadLetterParts & {
   readonly closeDeadLetters: (message: Message) => Promise<void>;
   /** Reads what operators have ordered for the subscription. @throws STORE_UNAVAILABLE */
   readonly readDirective: () => Promise<Directive>;
-  readonly memory?: BodyMemory | undefined;
   /** Called after a retried dead letter is stored as dead again. */
   readonly onDeadLetter?:
     | ((message: Message, letter: Pick<DeadLetterRecord, 'reason' | 'key'>) => unknown)
@@ -101,10 +99,8 @@ export function deadLetterRetries(parts: DeadLetterRetryParts): LeasedRecords {
         isReadable(current.record) &&
         current.record.state === 'retrying' &&
         current.record.runId === ''
-      ) {
-        const makeDue = () => setDue(parts, id, current, Math.floor(current.nowMs));
-        await (parts.memory?.briefly(bodyBytesOf(current.record), makeDue) ?? makeDue());
-      }
+      )
+        await setDue(parts, id, current, Math.floor(current.nowMs));
     },
   };
 }
@@ -143,15 +139,10 @@ const markingIfDead = <T>(parts: RunParts, record: DeadLetterRecord, write: () =
     ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), write)
     : write();
 
-/** Keeps the body for as long as its record. @returns how long that is */
-async function keep(
-  { payloads, system }: DeadLetterRetryParts,
-  record: DeadLetterRecord,
-): Promise<number> {
+/** The wait for a retry does not count against the retention. */
+function keepMsOf({ system }: DeadLetterRetryParts, record: DeadLetterRecord): number {
   const waitMs = record.state === 'retrying' ? record.dueAtMs - system.clock.nowMs() : 0;
-  const keepMs = record.keepMs + Math.ceil(Math.max(waitMs, 0));
-  await extendBody(payloads, { ...record, keepMs });
-  return keepMs;
+  return record.keepMs + Math.ceil(Math.max(waitMs, 0));
 }
 
 async function setDue(
@@ -161,7 +152,7 @@ async function setDue(
   dueAtMs: number,
 ): Promise<true> {
   const next = { ...withoutRetryLease(record), rev: record.rev + 1, dueAtMs };
-  await settledPut(parts, id, next, version, await keep(parts, next));
+  await settledPut(parts, id, next, version, keepMsOf(parts, next));
   return true;
 }
 
@@ -180,7 +171,7 @@ async function run(parts: RunParts, id: string, lease: Lease<DeadLetterRecord>):
     last = { ...last, starts: record.starts - 1, dueAtMs: nowMs };
   else if (last.state === 'retrying')
     last = { ...last, dueAtMs: nowMs + parts.limitDelay(id, record.rev, last.dueAtMs - nowMs) };
-  const keepMs = await keep(parts, last);
+  const keepMs = keepMsOf(parts, last);
   const end = () => lease.end(({ rev }) => ({ ...last, rev }), keepMs);
   if ((await markingIfDead(parts, last, end)) === 'lost') return {};
   if (last.state === 'retrying') return { dueAtMs: last.dueAtMs, hasFailed: isFailure(verdict) };
