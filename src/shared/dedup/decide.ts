@@ -123,7 +123,8 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
     return { kind: isSameContent(record, claim) ? 'duplicate' : 'conflict', record };
   const staysGivenUp = claim.staysGivenUp && isGivenUp && record.attempts > 0;
   // A retry that is scheduled still runs after the limit has been lowered.
-  const isExhausted = hasUsedAttempts(claim, record.attempts) && (isGivenUp || !record.retrying);
+  const isScheduled = record.retrying && !record.retrying.isExhausted && !record.seqRef;
+  const isExhausted = hasUsedAttempts(claim, record.attempts) && (isGivenUp || !isScheduled);
   if (staysGivenUp || isExhausted) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }

@@ -94,6 +94,8 @@ export type Retrying = {
   readonly untilAtMs: number;
   /** The short name of the subscription that can run it on request, if it has stored it. */
   readonly subscription?: string;
+  /** Written up to 0.7.0: its next delivery makes it a dead letter. */
+  readonly isExhausted?: true;
 };
 
 /**

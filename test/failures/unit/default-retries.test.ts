@@ -1,0 +1,129 @@
+import { describe, expect, test } from 'vitest';
+import { memoryRecordStore } from '../../../src/testing/memory.ts';
+import { collected } from '../../support/data/collected.ts';
+import { virtualService } from '../../support/setups/memory-runtimes.ts';
+
+const minute = 60_000;
+const hour = 60 * minute;
+const policyOf = (maxDeliveryAttempts: number) => ({
+  hasDeadLetterPolicy: true,
+  metadata: {
+    deadLetterPolicy: { deadLetterTopic: 'projects/shop/topics/dead', maxDeliveryAttempts },
+  },
+});
+
+/** A service whose handler fails on the message `a` until `handler.state` changes. */
+function failing(ofService: Parameters<typeof virtualService>[0] = {}) {
+  const service = virtualService({ callMs: 1, ...ofService });
+  const handler = { state: 'fails', runsAtMs: [] as number[], done: [] as string[] };
+  const start = async (options = {}, ofConnection = {}) => {
+    const worker = service.start({ relay: false, ...ofConnection });
+    const handle = async ({ key }: { key: string }) => {
+      if (key === 'a') handler.runsAtMs.push(service.nowMs());
+      if (key === 'a' && handler.state === 'fails') throw new Error('down');
+      if (key === 'a' && handler.state === 'crashes') {
+        worker.isDead = true;
+        await new Promise(() => {});
+      }
+      handler.done.push(key);
+    };
+    await service.settled(worker.ptk.subscribe('orders', handle, options));
+    return worker;
+  };
+  const deliver = (key: string, seq?: number) =>
+    service.deliver('orders', [
+      {
+        data: new Uint8Array(1),
+        orderingKey: '',
+        attributes: {
+          'ptk-key': key,
+          ...(seq && { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': String(seq) }),
+        },
+      },
+    ]);
+  return { service, handler, start, deliver };
+}
+
+describe('a message that keeps failing', () => {
+  test.each([
+    ['no option', {}, {}, 25],
+    ['retry: {}', { retry: {} }, {}, 25],
+    ['a lower dead-letter policy', {}, policyOf(5), 25],
+    ['a higher dead-letter policy', {}, policyOf(27), 27],
+    ['its own limit beside a policy', { retry: { attempts: 3 } }, policyOf(27), 3],
+  ])('with %s waits in the database', async (_, options, ofService, attempts) => {
+    const { service, handler, start, deliver } = failing(ofService);
+    const { ptk } = await start(options);
+    await deliver('a');
+    await service.advance(16 * hour);
+    expect([handler.runsAtMs.length, service.nacked]).toEqual([attempts, []]);
+    expect(await service.settled(collected(ptk.deadLetters.list()))).toMatchObject([
+      { key: 'a', reason: 'attempts', attempts },
+    ]);
+    const [first = 0] = handler.runsAtMs;
+    if (attempts === 25) expect(Math.round(((handler.runsAtMs[24] ?? 0) - first) / hour)).toBe(12);
+  });
+
+  test('gets its scheduled attempt after the limit has been lowered', async () => {
+    const { service, handler, start, deliver } = failing();
+    const { ptk } = await start();
+    await deliver('a');
+    await service.advance(minute);
+    await service.settled(ptk.close());
+    handler.state = 'succeeds';
+    await start({ retry: { attempts: 2 } });
+    await service.advance(2 * minute);
+    expect(handler.done).toEqual(['a']);
+  });
+
+  test('without a database is nacked, and only its failures count', async () => {
+    const { service, handler, start, deliver } = failing({ redeliverMs: 1_000, ordering: true });
+    const store = memoryRecordStore(service);
+    const worker = await start({}, { store, deadLetterTopic: 'dead' });
+    worker.isStoreDown = true;
+    await deliver('a');
+    await service.advance(2 * minute);
+    expect(service.nacked.length).toBeGreaterThan(handler.runsAtMs.length);
+    expect(handler.runsAtMs.length).toBeLessThanOrEqual(7);
+    handler.state = 'succeeds';
+    await service.advance(5 * minute);
+    expect([handler.done, service.unacked()]).toEqual([['a'], 0]);
+  });
+});
+
+describe('a stream whose message has failed ten times', () => {
+  test.each([
+    ['recovers by itself', {}, ['a', 'b']],
+    ['stays blocked with retry.attempts', { retry: { attempts: 10 } }, []],
+    ['stays blocked with onPoison', { fifo: { onPoison: 'block' } }, []],
+  ])('%s', async (_, options, done) => {
+    const { service, handler, start, deliver } = failing();
+    const { ptk } = await start(options);
+    await deliver('a', 1);
+    await deliver('b', 2);
+    await service.advance(10.5 * minute);
+    expect([handler.runsAtMs.length, service.nacked]).toEqual([10, []]);
+    expect(await service.settled(ptk.streams.blocked())).toHaveLength(1);
+    handler.state = 'succeeds';
+    await service.advance(5 * minute);
+    expect(handler.done).toEqual(done);
+  });
+
+  test('stops retrying once that message crashes its workers', async () => {
+    const { service, handler, start, deliver } = failing();
+    let worker = await start();
+    await deliver('a', 1);
+    await service.advance(10.5 * minute);
+    handler.state = 'crashes';
+    let crashes = 0;
+    for (let step = 0; step < 20; step++) {
+      await service.advance(5 * minute);
+      if (!worker.isDead) continue;
+      crashes += 1;
+      worker = await start();
+    }
+    expect(crashes).toBeGreaterThan(1);
+    expect(crashes).toBeLessThan(5);
+    expect(await service.settled(worker.ptk.streams.blocked())).toHaveLength(1);
+  });
+});
