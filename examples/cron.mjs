@@ -7,7 +7,7 @@ function report(message) {
   console.log('report for', message.dueAt.toISOString());
   finished.resolve();
 }
-await ptk.subscribe('reporter', report, { topic: 'reports', retry: {} });
+await ptk.subscribe('reporter', report, { topic: 'reports' });
 
 const everyTwoSeconds = { cron: '*/2 * * * * *' };
 await ptk.delays.schedule('reports', { id: 'reports/sales', json: {} }, everyTwoSeconds);

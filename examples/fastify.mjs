@@ -3,7 +3,7 @@ import { connect } from 'pubsub-toolkit';
 
 const ptk = await connect();
 const ship = (message) => console.log('shipped', message.key, message.data.length);
-const options = { topic: 'orders', retry: {} };
+const options = { topic: 'orders' };
 const shipping = await ptk.receive('shipping', ship, options);
 
 const app = Fastify();

@@ -11,7 +11,7 @@ const ship = (message, { transaction }) =>
 // `firebase deploy` also loads this file locally, but skips `onInit`.
 onInit(async () => {
   ptk = await connect();
-  const options = { transaction: true, retry: {}, token: 'platform' };
+  const options = { transaction: true, token: 'platform' };
   shipping = await ptk.receive('shipping', ship, options);
 });
 

@@ -8,7 +8,7 @@ const ptk = await connect({ projectId: 'shop', emulator: true, database: postgre
 
 const bill = (message, { transaction }) =>
   transaction.query('INSERT INTO invoices VALUES ($1)', [message.json().id]);
-await ptk.subscribe('billing', bill, { topic: 'orders', transaction: true, retry: {} });
+await ptk.subscribe('billing', bill, { topic: 'orders', transaction: true });
 
 const paid = { key: 'order-17/paid', json: { id: 17 } };
 await ptk.publish('orders', paid);

@@ -19,7 +19,7 @@ const book = async (message, { transaction }) => {
     step,
   ]);
 };
-await ptk.subscribe('ledger', book, { topic: 'orders', transaction: true, retry: {} });
+await ptk.subscribe('ledger', book, { topic: 'orders', transaction: true });
 
 // Outbox: the order and its messages commit together. A stream's messages are handled in order.
 const id = 'order-17';

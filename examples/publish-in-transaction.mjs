@@ -6,7 +6,7 @@ const db = new PGlite();
 await db.exec('CREATE TABLE orders (id text, total int CHECK (total > 0))');
 const ptk = await connect({ projectId: 'shop', emulator: true, database: postgres(db) });
 const bill = (message) => console.log(message.key, message.json());
-await ptk.subscribe('billing', bill, { topic: 'orders', retry: {} });
+await ptk.subscribe('billing', bill, { topic: 'orders' });
 
 const placeOrder = (id, total) =>
   ptk.transaction(async (transaction) => {

@@ -15,7 +15,7 @@ export async function syncPrices(
       if (rows[0].locked) await sync(transaction);
       else console.warn('skipped, because another run has not finished:', dueAt);
     },
-    { transaction: true, retry: {} },
+    { transaction: true },
   );
   await ptk.delays.schedule('price-sync', { id: 'price-sync', json: {} }, { everyMs: 3_600_000 });
 }

@@ -13,4 +13,4 @@ export const exportsOf = (ptk: Toolkit) =>
   });
 
 export const runExports = (ptk: Toolkit, run: (job: Export) => Promise<void>) =>
-  exportsOf(ptk).subscribe('exporter', ({ value }) => run(value), { retry: {} });
+  exportsOf(ptk).subscribe('exporter', ({ value }) => run(value));

@@ -52,5 +52,5 @@ export const saveAccounts = (ptk: Toolkit<PoolClient>) =>
     async ({ value }, { transaction }) => {
       await transaction.query(saveAccount, [value.account, value.version, value.status]);
     },
-    { transaction: true, retry: {}, fifo: { onPoison: 'retry' } },
+    { transaction: true },
   );

@@ -10,5 +10,5 @@ async function bill(message, { signal }) {
   console.log('billed', message.json().total);
 }
 
-await ptk.subscribe('billing', bill, { topic: 'orders', concurrency: 10, retry: {} });
+await ptk.subscribe('billing', bill, { topic: 'orders', concurrency: 10 });
 await ptk.publish('orders', { key: 'order-17', json: { total: 20 } });

@@ -19,6 +19,6 @@ export function ignoredSettingWarningsOf(
       'the sink exports reconcile, but a crashed attempt is repeated without calling it; set DEDUP_EFFECTS=external',
     FIFO_LANE_TOPIC !== '' &&
       onPoison !== 'divert' &&
-      `FIFO_LANE_TOPIC has no effect with FIFO_ON_POISON=${onPoison}; set FIFO_ON_POISON=divert, or remove FIFO_LANE_TOPIC`,
+      'FIFO_LANE_TOPIC has no effect; set FIFO_ON_POISON=divert, or remove FIFO_LANE_TOPIC',
   ].filter((warning) => warning !== false);
 }

@@ -215,9 +215,9 @@ variable "subscription" {
     - `ack_deadline_seconds`: From 10 to 600. A route derives its ack deadline from its timeout instead.
     - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
     - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
-    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
+    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery. It does not apply to stored retries.
     - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600.
-    - `max_delivery_attempts`: A message is dead-lettered after this many deliveries. The fifo subscription uses `fifo.max_delivery_attempts`, and a route has 100.
+    - `max_delivery_attempts`: Pub/Sub dead-letters a message after this many deliveries. Stored retries use no deliveries, and get 25 attempts, or this many if that is more. The fifo subscription uses `fifo.max_delivery_attempts`, and a route has 100.
     - `dead_letter_retention_seconds`: How long the dead-letter subscriptions keep messages, from 10 minutes to 31 days.
   EOT
   type = object({
@@ -766,7 +766,7 @@ variable "alerts" {
   description = <<-EOT
     Alert thresholds.
 
-    - `oldest_unacked_seconds`: The age of the oldest unacked message.
+    - `oldest_unacked_seconds`: The age of the oldest unacked message. Stored retries are acked, and do not count.
     - `lateness_seconds`: The lateness of tasks and messages (99th percentile).
     - `queue_depth`: The tasks in a queue.
     - `failed_requests`: The failed requests in five minutes.

@@ -13,7 +13,7 @@ if (!/_test($|\?)/.test(process.env.DATABASE_URL ?? ''))
   throw new Error('These tests empty tables. Set DATABASE_URL to a database that ends in _test.');
 
 jest.setTimeout(120_000);
-const emulator = useEmulator({ beforeAll, afterEach, afterAll }, { time: manualTime() });
+useEmulator({ beforeAll, afterEach, afterAll }, { time: manualTime() });
 let app: INestApplication;
 
 beforeEach(async () => {
@@ -46,7 +46,6 @@ test('a failed attempt is rolled back, and its retry writes one invoice', async 
   });
 
   await placeOrder();
-  expect(await countInvoices()).toBe(0);
-  await emulator().time.advance(60_000);
+  expect(billing.bill).toHaveBeenCalledTimes(2);
   expect(await countInvoices()).toBe(1);
 });

@@ -20,7 +20,7 @@ export class BillingService implements OnApplicationBootstrap, BeforeApplication
     this.subscription = await this.messaging.orders.subscribe(
       'billing',
       (message, context) => this.bill(message, context),
-      { transaction: true, retry: { attempts: 5 } },
+      { transaction: true },
     );
   }
 

@@ -35,5 +35,5 @@ export const billOrders = (ptk: Toolkit<PoolClient>) =>
       const db = prismaIn(transaction);
       await db.orm.public.Invoice.create({ order_id: message.json().id });
     },
-    { topic: 'orders', transaction: true, retry: {} },
+    { topic: 'orders', transaction: true },
   );

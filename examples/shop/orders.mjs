@@ -68,7 +68,7 @@ app.put('/orders/:id', async (c) => {
 
 const receivers = [];
 async function receive(subscription, topic, handler) {
-  const options = { topic, transaction: true, retry: { attempts: 10 } };
+  const options = { topic, transaction: true };
   const receiver = await ptk.receive(subscription, handler, options);
   app.post(`/pubsub/${subscription}`, (c) => receiver.fetch(c.req.raw));
   receivers.push(receiver);

@@ -30,7 +30,6 @@ const remind = (message, { transaction }) =>
 
 const options = {
   transaction: true,
-  retry: { attempts: 10 },
   // After a crash, another instance takes a stream over when its lease ends.
   fifo: { leaseMs: 10_000 },
 };

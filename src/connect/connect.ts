@@ -10,7 +10,7 @@ import { findTestSuite, testRegistry } from './test-suites.ts';
  * missing
  * @example
  * const ptk = await connect({ projectId: 'shop', emulator: true });
- * await ptk.subscribe('billing', async (message) => console.log('charged', message.json()), { topic: 'orders', retry: {} });
+ * await ptk.subscribe('billing', async (message) => console.log('charged', message.json()), { topic: 'orders' });
  * await ptk.publish('orders', { key: 'order-17', json: { total: 20 } });
  */
 export function connect<Transaction = FirestoreTransaction>(

@@ -187,7 +187,7 @@ export interface Operator {
     ): Promise<FifoCommands>;
     /** Publishes a parked message again: its consumer runs it at once, and others see a duplicate. */
     redeliver(message: Message): Promise<void>;
-    /** Every stream that waits for an operator, at one read each. */
+    /** Every stream that needs attention, at one read each. */
     blocked(): Promise<{ readonly streams: readonly BlockedStream[]; readonly nowMs: number }>;
     /** Lists the blocked streams that a resume or skip of many would change. */
     plan(

@@ -1,6 +1,5 @@
 import { createHmac } from 'node:crypto';
 import { expect, onTestFinished, vi } from 'vitest';
-import { mirrorAccounts } from '../../examples/block-invalid.ts';
 import { invoiceMonthly } from '../../examples/schedule.ts';
 import { syncPrices } from '../../examples/schedule-no-overlap.ts';
 import { type Export, exportsOf, runExports } from '../../examples/tenant-limit.ts';
@@ -93,31 +92,6 @@ example(
     await eventually(() => done.toSorted()).toEqual([...jobs.map(({ id }) => id), 'other'].sort());
     expect(most).toBe(3);
   },
-);
-
-example(
-  'block-invalid.ts',
-  'an unknown status blocks its stream without a dead letter, and other streams continue',
-  async ({ connect }) => {
-    const ptk = await connect();
-    const saved: string[] = [];
-    await mirrorAccounts(ptk, async ({ id }) => void saved.push(id));
-    const change = (id: string, status: string) => ({
-      key: `${id}/${status}`,
-      stream: id,
-      json: { id, status },
-    });
-    const others = burst.map((n) => `account-${n}`);
-    await ptk.publish('accounts', [
-      change('new', 'trialing'),
-      change('new', 'active'),
-      ...others.map((id) => change(id, 'active')),
-    ]);
-    await eventually(() => ptk.streams.blocked()).toMatchObject([{ stream: 'new' }]);
-    await eventually(() => saved.toSorted()).toEqual(others.toSorted());
-    expect(await ptk.deadLetters.count()).toBe(0);
-  },
-  { leaves: ['blocked', 'parked', 'attempts-exhausted'] },
 );
 
 example(

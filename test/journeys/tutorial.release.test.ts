@@ -90,7 +90,7 @@ test('the tutorial and the deployment guide lead from an empty folder and projec
   const original = await local.run('cat shop.ts');
   await local.save('shop.ts', original.replace('tx.insert(invoices)', 'db.insert(invoices)'));
   const { output } = await local.attempt('node --test --test-name-pattern="one invoice"');
-  checkOutput(output, '✖ a paid order gets one invoice …\n+ invoices: 1,');
+  checkOutput(output, '✖ a paid order gets one invoice …\n+ invoices: 2,');
   await local.save('shop.ts', original);
 
   const project = await emptyProject();

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { nameOf, nodesOf, nonEmpty, ourFiles, type SyntaxNode, textOf } from './source.ts';
+import { nameOf, nodesOf, nonEmpty, ourFiles, textOf } from './source.ts';
 
 const ownEmulator = 'a test that starts its own emulator and sets its own number of messages';
 const printed = 'test/examples/guide-programs.release.test.ts compares its output with its guide';
@@ -58,47 +58,21 @@ test('every example of the documentation is in examples/', () => {
   expect(nonEmpty(shown).filter((path) => !path.startsWith('examples/'))).toEqual([]);
 });
 
-/** Whether these options have `retry`, directly or through a variable of the same program. */
-function hasRetry(options: SyntaxNode | undefined, program: readonly SyntaxNode[]): boolean {
-  switch (options?.type) {
-    case 'ObjectExpression':
-      return (options.properties as SyntaxNode[]).some(
-        ({ key, argument }) => nameOf(key) === 'retry' || hasRetry(argument as SyntaxNode, program),
-      );
-    case 'TSAsExpression':
-      return hasRetry(options.expression as SyntaxNode, program);
-    case 'Identifier':
-      return program.some(
-        ({ type, id, init }) =>
-          type === 'VariableDeclarator' &&
-          nameOf(id) === options.name &&
-          hasRetry(init as SyntaxNode, program),
-      );
-    default:
-      return false;
-  }
-}
-
 /** The advice of the guides that a program does not follow. */
 function ignoredAdvice(code: string): readonly string[] {
-  // A snippet without these words need not be a complete program.
-  if (!/\.(subscribe|receive)\b|pool\.connect\(/.test(code)) return [];
-  const program = nodesOf(code);
+  // A snippet without this call need not be a complete program.
+  if (!code.includes('pool.connect(')) return [];
+  const takesClient = nodesOf(code).some(
+    ({ type, callee }) => type === 'CallExpression' && /\bpool\.connect$/.test(nameOf(callee)),
+  );
   const hasListener = /\.on\('connect', \(client\) => client\.on\('error'/.test(code);
-  return program.flatMap(({ type, callee, arguments: args }) => {
-    if (type === 'CallExpression' && /\bpool\.connect$/.test(nameOf(callee)))
-      return hasListener ? [] : ['a client of the pool has no error listener'];
-    if (type === 'CallExpression' && /\.(subscribe|receive)$/.test(nameOf(callee)))
-      return hasRetry((args as SyntaxNode[])[2], program) ? [] : ['a subscription has no retry'];
-    return [];
-  });
+  return takesClient && !hasListener ? ['a client of the pool has no error listener'] : [];
 }
 
-test('every example that a reader copies into a service sets retry and handles pool errors', () => {
+test('every example that a reader copies into a service handles pool errors', () => {
   // Tests, and the scripts in `local/` that run an example, are not part of a service.
-  // The README's example is the shortest program, and shows the defaults.
   const copied = ourFiles('examples').filter(
-    (path) => /\.(ts|m?js)$/.test(path) && !/\.(test|spec)\.|\/local\/|\/overview\./.test(path),
+    (path) => /\.(ts|m?js)$/.test(path) && !/\.(test|spec)\.|\/local\//.test(path),
   );
   expect(
     nonEmpty(copied).flatMap((path) =>
@@ -107,7 +81,7 @@ test('every example that a reader copies into a service sets retry and handles p
   ).toEqual([]);
 });
 
-test('every snippet of the README and the guides sets retry and handles pool errors', () => {
+test('every snippet of the README and the guides handles pool errors', () => {
   const blocks = /^(<!-- example: \S+ -->\n\n)?```(?:js|ts)\n(.*?)^```/gms;
   const snippets = ourFiles()
     .filter((path) => /^(README|docs\/[\w-]+)\.md$/.test(path))
@@ -123,11 +97,6 @@ test('every snippet of the README and the guides sets retry and handles pool err
   ).toEqual([]);
 });
 
-test.each([
-  "ptk.subscribe('a', handle)",
-  "ptk.receive('a', () => retry({ delayMs: 1 }), { topic: 'b' })",
-  "const options = { topic: 'b' }; topicOf(ptk).subscribe('a', handle, { ...options })",
-  "pool.on('error', log); await pool.connect()",
-])('the rule for advice flags %s', (code) => {
-  expect(ignoredAdvice(code)).toHaveLength(1);
+test('the rule for advice flags a client without an error listener', () => {
+  expect(ignoredAdvice("pool.on('error', log); await pool.connect()")).toHaveLength(1);
 });

@@ -48,7 +48,7 @@ export const renderErrors = (): string =>
     'Errors',
     'The toolkit throws [`ToolkitError`](api.md#toolkiterror). Identify an error by its `code` or with `errorCodeOf(error)`. Avoid `instanceof`, which fails if two copies of the package are loaded.',
     '## Error codes',
-    'The "Message" column shows what happens to a message whose handler throws the error, as `message.json()` does for an invalid body. A nacked message is redelivered.',
+    'The "Message" column shows what happens to a message whose handler throws the error, as `message.json()` does for an invalid body. A nacked message is tried again. In a stream, `MALFORMED_MESSAGE` and `KEY_MISSING` are failed attempts, so the message keeps its place.',
     table(
       ['Code', 'Message', 'Cause', 'What to do'],
       Object.entries(errorCodes).map(([name, { fate, about }]) => [

@@ -92,7 +92,7 @@ const calls: readonly Call[] = [
       'dedup.leaseMs': `${code(dedupOptions.leaseMs.default)}, or the ack deadline if longer`,
       'dedup.ttlSeconds': `${code(dedupOptions.ttlSeconds.default)}, or longer to cover the message retention`,
       'fifo.holdMs': `${code(presets.connect.defaults.FIFO_HOLD_MS)}; \`0\` in \`receive\``,
-      'fifo.onPoison': "`'block'`",
+      'fifo.onPoison': "`'block'` with `retry.attempts`; otherwise `'retry'`, except after crashes",
       'fifo.onNewEpoch': 'depends on the publisher',
       'fifo.startAt': 'the first message that the subscription can receive',
     },

@@ -5,7 +5,7 @@ async function start() {
   const ship = (message, { transaction }) =>
     transaction.create(ptk.firestore.doc(`shipments/${message.key}`), message.json());
   try {
-    const options = { topic: 'orders', transaction: true, retry: {} };
+    const options = { topic: 'orders', transaction: true };
     const shipping = await ptk.receive('shipping', ship, options);
     return { ptk, shipping };
   } catch (error) {

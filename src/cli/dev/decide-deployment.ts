@@ -56,9 +56,6 @@ export const routeSettings = ({ name, url }: Route): Environment => ({
   SINK_CONCURRENCY: String(concurrency),
   TASK_QUEUES: retryQueueOf(name),
   DEDUP_TTL_SECONDS: String(retentionSeconds + longestRetentionSeconds + 86_400),
-  // Raise the attempt limit: `dev` retries quickly, so a failing message would use up the default
-  // limit and block its stream after a minute.
-  FIFO_MAX_ATTEMPTS: String(maxAttempts),
   ERROR_DETAILS: 'on',
 });
 

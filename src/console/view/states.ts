@@ -12,7 +12,7 @@ export const meanings: Readonly<Record<ShownState, string>> = {
   parked: 'stored until its turn in the stream',
   paused: 'waits until the subscription is resumed',
   missing: 'not delivered',
-  blocked: 'stopped until an operator acts',
+  blocked: 'stopped, and needs attention',
   hung: 'its handler has not finished',
   dead: 'a dead letter',
   done: 'handled',

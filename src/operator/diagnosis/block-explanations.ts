@@ -5,8 +5,9 @@ export const blockExplanations: Readonly<
   Record<BlockReason, { readonly summary: string; readonly advice: string }>
 > = {
   'attempts-exhausted': {
-    summary: 'In each stream, a message has used up its attempts, and later messages wait.',
-    advice: 'Fix the cause, then resume them. Skipping makes each failed message a dead letter.',
+    summary: 'In each stream, a message has failed too often, and later messages wait.',
+    advice:
+      'Fix the cause, then resume them. By default they also retry every 1 to 10 minutes, except after crashes. Skipping makes each failed message a dead letter.',
   },
   diverted: {
     summary: 'Their messages go to a diversion topic.',

@@ -4,7 +4,7 @@ import { causeIdOf, groupByCause, mostExamples } from './cause-groups.ts';
 
 // How blocked streams are grouped, and which of them a command for many streams may change.
 
-/** The causes of a diagnosis under which a stream waits for an operator. */
+/** The causes of a diagnosis under which a stream needs an operator's attention. */
 export const blockReasons = [
   'attempts-exhausted',
   'diverted',

@@ -212,7 +212,7 @@ const texts: Readonly<
   },
   'attempts-exhausted': ({ attempts }, subject) => [
     `${subject} failed ${times(attempts)} and blocks the stream.`,
-    'Fix the cause, then retry it. Skipping it makes it a dead letter.',
+    'Fix the cause, then retry it. By default it is also retried every 1 to 10 minutes, unless it crashes its workers. Skipping it makes it a dead letter.',
   ],
   'publish-failed': publishTexts,
   diverted: (finding) =>

@@ -13,7 +13,7 @@ export const blockedStreamsIn = (rows: readonly BlockedRow[]): BlockedStream[] =
   rows.flatMap((row) => blockedStreamOf(row.consumer, row.stream, row) ?? []);
 
 /**
- * Every stream that waits for an operator, of all consumers, the longest blocked first. It costs one
+ * Every stream that needs attention, of all consumers, the longest blocked first. It costs one
  * read for each, and keeps only names and positions in memory.
  * @param onPage is told how many have been listed
  * @throws INVALID_SETTINGS if the index is missing; STORE_UNAVAILABLE

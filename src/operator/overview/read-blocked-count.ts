@@ -4,7 +4,7 @@ import { isAny } from './decide.ts';
 import { budgetOf } from './decide-budget.ts';
 
 /**
- * Counts the streams that wait for an operator: those that `listBlocked` lists. It costs one read if
+ * Counts the streams that need attention: those that `listBlocked` lists. It costs one read if
  * no stream is stopped.
  *
  * The index also has the streams that continue in a newer epoch by themselves. They are subtracted

@@ -10,7 +10,7 @@ export type SubscriptionStats = {
   readonly name: string;
   /** Whether it is paused for all workers, or by a worker's own `pause()`. */
   readonly paused: boolean;
-  /** The number of streams that wait for an operator; not those that continue by themselves. */
+  /** The number of blocked streams, without those that continue in a new epoch by themselves. */
   readonly blocked: number;
   /** The number of stream messages that wait for their turn. */
   readonly parked: number;

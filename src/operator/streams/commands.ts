@@ -64,7 +64,7 @@ export type FifoCommands = {
    * after the diverted messages, which the outcome lists in `inLane`. To handle those messages here
    * instead, `replay` from the first one and republish them.
    *
-   * For a message in Pub/Sub's own back-off, the attempt count is reset, but the message does not
+   * For a message that only Pub/Sub has, the attempt count is reset, but the message does not
    * run until Pub/Sub redelivers it. The outcome then has a `warning`.
    */
   resume(stream: string, how?: Forced): Promise<CommandOutcome>;

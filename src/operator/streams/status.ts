@@ -37,8 +37,7 @@ export type StreamStatus = {
   /** How long the next message has been running or failing. */
   readonly triedMs: number;
   /**
-   * When the next message is retried, if it is waiting for a retry. Without the option `retry`, the
-   * subscription's retry policy can make the retry later. `resume` runs the message now.
+   * When the next message is retried, if it is waiting for a retry. `resume` runs the message now.
    */
   readonly retryAtMs?: number;
   /** Where and why the stream is blocked or diverted. */

@@ -6,7 +6,7 @@
 export const errorCodes = {
   MALFORMED_MESSAGE: {
     fate: 'deadLetter',
-    about: 'An attribute or the body is invalid; a retry cannot fix it.',
+    about: 'An attribute or the body is invalid.',
   },
   KEY_MISSING: {
     fate: 'deadLetter',

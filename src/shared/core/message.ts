@@ -17,7 +17,7 @@ export type Message = {
   readonly subscription: string;
   /**
    * Pub/Sub's delivery count, starting at 1. Set only if the subscription has a dead-letter policy.
-   * A stored retry or parked message has its attempt number, unless the option `retry` is set.
+   * A stored retry or parked message then has its attempt number.
    */
   readonly deliveryAttempt: number | undefined;
 };

@@ -10,11 +10,4 @@ module "toolkit" {
 
   # The function runs a module of yours, or passes each message on to a topic.
   sinks = { fifo = var.sink }
-
-  settings = {
-    fifo = {
-      FIFO_ON_POISON    = "block"
-      FIFO_MAX_ATTEMPTS = "10"
-    }
-  }
 }

@@ -102,9 +102,9 @@ variable "subscriptions" {
     - `ack_deadline_seconds`: From 10 to 600.
     - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
     - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
-    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
+    - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery. It does not apply to stored retries.
     - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600.
-    - `max_delivery_attempts`: The limit of Pub/Sub's own dead-letter policy; 0 leaves attempts to the library.
+    - `max_delivery_attempts`: The limit of Pub/Sub's own dead-letter policy; 0 means no policy. A value above 25 also raises the library's default attempt limit.
   EOT
   type = map(object({
     topic                   = string

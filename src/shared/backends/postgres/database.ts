@@ -50,7 +50,7 @@ export function postgres<Transaction extends PGliteTransaction>(
  * @example
  * const pool = new pg.Pool({ connectionString });
  * const ptk = await connect({ database: postgres(pool) });
- * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true, retry: {} });
+ * await ptk.subscribe('billing', (message, { transaction }) => transaction.query(text, values), { transaction: true });
  */
 export function postgres(pool: Pool, options?: PostgresOptions): Database<PoolClient>;
 export function postgres(
