@@ -81,7 +81,7 @@ function textVariable(name: keyof typeof settings): Variable {
   return {
     name,
     defaultIn,
-    values: (setting.oneOf ?? []).map(code).join(', '),
+    values: (setting.oneOf ?? []).filter(Boolean).map(code).join(', '),
     about: setting.about,
   };
 }

@@ -51,7 +51,7 @@ ${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters
 ${queued && queued.count > 0 && html`<section class="why wait" id="queued"><p>Queued behind an earlier message of their ordering key${consumer !== undefined && ', at all consumers'}: ${shortCount(queued)}</p><span class="hint">They count as retrying, and are not listed. ${linkTo('message', {}, 'Find one by its key')} to see which message it waits for.</span></section>`}
 ${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
 ${cutNote(answer, inAll)}
-<p class="hint">Messages that have reached their attempt limit are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
+<p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
 };
 
 function groupOf(
