@@ -246,7 +246,7 @@ export type Evidence = {
   readonly round?: number | undefined;
 };
 
-function evidence(
+export function evidence(
   { consumer }: DuplicateParts,
   record: DedupRecord,
   { keyHash, claim, context }: DedupDelivery,

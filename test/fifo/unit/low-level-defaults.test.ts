@@ -23,7 +23,7 @@ function setUp() {
   return { system, store, parts };
 }
 
-describe('without backOffMs', () => {
+describe('without retry', () => {
   test('a failed message is not parked, and its next delivery runs at once', async () => {
     const { store, parts } = setUp();
     const fifo = createFifo(parts)(recording(...failures(1)));
