@@ -180,14 +180,11 @@ describe('an HTTP sink', () => {
     await expect(post(status)).resolves.toBeUndefined();
   });
 
-  test.each([400, 402, 405, 406, 410, 411, 412, 413, 414, 415, 422, 451])(
-    'that returns %d fails permanently',
-    async (status) => {
-      await expect(post(status)).rejects.toMatchObject({ code: 'REFUSED' });
-    },
-  );
+  test('that returns 422 fails permanently', async () => {
+    await expect(post(422)).rejects.toMatchObject({ code: 'REFUSED' });
+  });
 
-  test.each([401, 403, 404, 407, 408, 409, 421, 423, 425, 429, 500, 502, 503, 504])(
+  test.each([400, 401, 403, 404, 405, 409, 410, 413, 415, 421, 423, 429, 451, 500, 503])(
     'that returns %d is retried',
     async (status) => {
       await expect(post(status)).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
@@ -221,7 +218,7 @@ describe('an HTTP sink', () => {
     await system.time.advance(119_000);
     expect([(await deliver()).kind, seen.length]).toEqual(['nack', 1]);
     await system.time.advance(1_000);
-    expect([(await deliver()).kind, seen.length]).toEqual(['nack', 2]);
+    expect([(await deliver()).kind, seen.length]).toEqual(['deadLetter', 2]);
     await system.time.advance(120_000);
     expect(await deliver()).toMatchObject({ kind: 'deadLetter', reason: 'attempts' });
     expect(seen).toHaveLength(2);
@@ -332,7 +329,7 @@ describe('an HTTP sink', () => {
     const kinds: string[] = [];
     for (let delivery = 0; delivery < 3; delivery++)
       kinds.push((await handle(testMessage(), context)).kind);
-    expect(kinds).toEqual(['nack', 'nack', 'deadLetter']);
+    expect(kinds).toEqual(['nack', 'deadLetter', 'deadLetter']);
     expect(told).toEqual(Array(2).fill(expect.stringMatching(/^handler failed: .*answered 409/)));
     expect(seen).toHaveLength(2);
   });

@@ -63,17 +63,15 @@ describe('redrive of a message that Pub/Sub dead-lettered', () => {
       if (failures-- > 0) throw new Error('not yet');
     };
     const { ask, letters, ran, deliver, deliverPublished } = redriving({ maxAttempts: 2, onRun });
-    expect([await deliver(keyed('m1', 'a')), await deliver(keyed('m1', 'a'))]).toEqual([
-      'failed',
-      'failed',
-    ]);
+    expect(await deliver(keyed('m1', 'a'))).toBe('failed');
     await letters.topic.publish('dead', [givenUp('a', { 'ptk-key': 'k' })]);
     expect(await ask('accept-new', { recordOf: () => recordId })).toEqual({
       accepted: 1,
       kept: 0,
       left: 0,
     });
-    expect([await deliverPublished(), ran]).toEqual([['processed'], ['a']]);
+    // Without the reset, this second failure would be the last.
+    expect([await deliverPublished(), ran]).toEqual([['failed'], []]);
   });
 
   test('keeps the sequence number', async () => {

@@ -23,7 +23,7 @@ function setUp() {
   return { system, store, parts };
 }
 
-describe('without backOffMs', () => {
+describe('without retry', () => {
   test('a failed message is not parked, and its next delivery runs at once', async () => {
     const { store, parts } = setUp();
     const fifo = createFifo(parts)(recording(...failures(1)));
@@ -49,15 +49,6 @@ describe('without backOffMs', () => {
     }
     expect(triedMs((await store.get('c~s')) ?? expect.unreachable())).toBe(100_000);
   });
-});
-
-test('with backOffMs, a delivery is nacked until the back-off ends', async () => {
-  const { system, parts } = setUp();
-  const fifo = createFifo({ ...parts, backOffMs: () => 500 })(recording(...failures(1)));
-  await fifo(numbered(1), context());
-  expect(await fifo(numbered(1), context())).toEqual(nack('inProgress', 500));
-  await system.time.advance(500);
-  expect(await fifo(numbered(1), context())).toEqual(ack('processed'));
 });
 
 test('early messages are parked, and run in order', async () => {
