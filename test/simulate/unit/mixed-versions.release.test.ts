@@ -12,9 +12,9 @@ import {
 import { promises as outagePromises } from '../../../tools/simulate/scenarios/outage/guarantees.ts';
 import { upgradePlanOf } from '../../../tools/simulate/scenarios/outage/plan.ts';
 import { simulate as simulateOutage } from '../../../tools/simulate/scenarios/outage/run.ts';
+import { followedIn } from '../../../tools/simulate/scenarios/retries/outcome.ts';
 import { planOf as retriesPlanOf } from '../../../tools/simulate/scenarios/retries/plan.ts';
 import { simulate as simulateRetries } from '../../../tools/simulate/scenarios/retries/run.ts';
-import { followedIn } from '../../../tools/simulate/scenarios/retries/waiting-guarantees.ts';
 import { pullPlanOf, pushPlanOf } from '../../../tools/simulate/scenarios/rollout/plan.ts';
 import { isAtOnce, isOnClose } from '../../../tools/simulate/scenarios/rollout/situations.ts';
 import { simulate as simulateServerless } from '../../../tools/simulate/scenarios/serverless/run.ts';

@@ -3,6 +3,7 @@ import { successesHaveEffects } from './command-effects.ts';
 import { commitsOncePerReplay } from './commits.ts';
 import { warnsAboutOrder } from './order-warnings.ts';
 import { isFinished, type Outcome } from './outcome.ts';
+import { keepsItsPlace } from './unreadable-messages.ts';
 import { viewsAreTrue } from './view-guarantees.ts';
 
 const endsClean = (outcome: Outcome) =>
@@ -28,6 +29,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     row: 'Once the cause is fixed, following the advice ends with every message handled or discarded, and no finding',
     check: endsClean,
   },
+  { row: 'A message that cannot be read keeps its place in its stream', check: keepsItsPlace },
   { row: 'Advice that changes the order says so beforehand', check: warnsAboutOrder },
   { row: 'A command that reports success has had its effect', check: successesHaveEffects },
 ];

@@ -63,7 +63,7 @@ export interface Setup {
   readonly transaction: boolean;
   readonly onPoison: 'block' | 'retry' | 'deadLetter';
   readonly attempts: number;
-  /** The back-off of the `retry` option. Without that option, Pub/Sub redelivers. */
+  /** The back-off of the `retry` option. Without that option, the default applies. */
   readonly backOffMs: number | undefined;
   /** The limit of the subscription's dead-letter policy. */
   readonly maxDeliveryAttempts: number | undefined;

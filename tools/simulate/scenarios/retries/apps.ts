@@ -30,7 +30,12 @@ export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscr
     ...(perSecond && { rate: { perSecond } }),
     ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
     dedup: { leaseMs, storeTimeoutMs },
-    fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, ...(!hasNoOnPoison && { onPoison: 'deadLetter' }) },
+    fifo: {
+      leaseMs,
+      storeTimeoutMs,
+      gapTimeoutMs,
+      ...(!hasNoOnPoison && { onPoison: 'deadLetter' }),
+    },
   };
 }
 

@@ -4,7 +4,7 @@ import { nameOf } from '../../checks/exactly-once.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { minute } from '../basic/plan.ts';
-import { type Block, isOf, type Outcome } from './outcome.ts';
+import { type Block, followedIn, isOf, type Outcome } from './outcome.ts';
 import { blocksStream, defaultStreamAttempts } from './policy.ts';
 import type { Handling } from './run.ts';
 
@@ -83,10 +83,12 @@ export const recoveryPromise: SimulatedPromise<Outcome> = {
         );
       }),
       each(
-        runs.filter((run) => blocksStream(run) && run.attempt > defaultStreamAttempts),
-        (run) =>
-          !blocks.some((block) => isOf(run)(block) && block.atMs <= run.beganAtMs) &&
-          `${nameOf(run)} had attempt ${run.attempt}, and its stream was not reported as blocked`,
+        followedIn(outcome, 'failed').filter(
+          ({ run }) => isCalm(plan) && blocksStream(run) && run.attempt === defaultStreamAttempts,
+        ),
+        ({ run, next }) =>
+          !blocks.some((block) => isOf(run)(block) && block.atMs <= next.beganAtMs) &&
+          `${nameOf(run)} failed its last attempt, and its stream was not reported as blocked`,
       ),
     );
   },

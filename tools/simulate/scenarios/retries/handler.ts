@@ -252,6 +252,8 @@ export function handlerOf(
     stopWatching?.();
     finish(call, end);
     if (verdict || end.end === 'returned') return verdict;
-    throw error ?? (end.end === 'interrupted' ? given.signal.reason : new Error('the handler failed'));
+    throw (
+      error ?? (end.end === 'interrupted' ? given.signal.reason : new Error('the handler failed'))
+    );
   };
 }

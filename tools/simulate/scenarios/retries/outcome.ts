@@ -1,4 +1,5 @@
 import type { ParkReason } from '../../../../src/shared/fifo/store.ts';
+import { byDelivery } from '../../checks/exactly-once.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { startMs } from '../basic/plan.ts';
 import type { Item, Plan, Subscriber } from './plan.ts';
@@ -127,6 +128,18 @@ export const deliveriesIn = ({ plan }: Outcome): (Delivery & { readonly item: It
 
 export const letterOf = ({ letters }: Outcome, { id, subscriber }: Delivery): Letter | undefined =>
   letters.find((letter) => letter.id === id && letter.subscription === subscriber.name);
+
+/** Each handler run with the given kind of end, paired with the next run of its message. */
+export const followedIn = (
+  { runs }: Outcome,
+  end: Run['end'],
+): { readonly run: Run; readonly next: Run }[] =>
+  byDelivery(runs).flatMap((same) =>
+    same.flatMap((run) => {
+      const next = same.find((other) => other !== run && other.beganAtMs >= (run.endedAtMs ?? 0));
+      return run.end === end && next ? [{ run, next }] : [];
+    }),
+  );
 
 /** When a message first had its effect or became a dead letter. */
 export const finishedAtMs = (outcome: Outcome, delivery: Delivery): number =>

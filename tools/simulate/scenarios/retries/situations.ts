@@ -1,8 +1,7 @@
 import { startMs } from '../basic/plan.ts';
 import { callsIn, keyPairsIn } from './guarantees.ts';
-import { isOf, letterOf, type Outcome, type Run } from './outcome.ts';
+import { followedIn, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
 import { day } from './plan.ts';
-import { followedIn } from './waiting-guarantees.ts';
 
 type Count = (outcome: Outcome) => number;
 

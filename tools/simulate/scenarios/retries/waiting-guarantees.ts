@@ -1,15 +1,16 @@
 import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
 import { unreleasedClaimsOf } from '../../checks/attempts.ts';
-import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
+import { nameOf } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
-import { recoveryPromise } from './blocked-streams.ts';
 import { minute, startMs } from '../basic/plan.ts';
+import { recoveryPromise } from './blocked-streams.ts';
 import {
   type Delivery,
   deliveriesIn,
   finishedAtMs,
+  followedIn,
   isOf,
   lastFaultEndMs,
   letterOf,
@@ -23,18 +24,6 @@ import { backOffOf, blocksStream, isOfPreviousRelease, limitOf } from './policy.
 const recordedMs = 500;
 /** The longest back-off of the simulated Pub/Sub, and a detour. */
 export const redeliveryMs = minute + 20_000;
-
-/** Each handler run with the given kind of end, paired with the next run of its message. */
-export const followedIn = (
-  { runs }: Outcome,
-  end: Run['end'],
-): { readonly run: Run; readonly next: Run }[] =>
-  byDelivery(runs).flatMap((same) =>
-    same.flatMap((run) => {
-      const next = same.find((other) => other !== run && other.beganAtMs >= (run.endedAtMs ?? 0));
-      return run.end === end && next ? [{ run, next }] : [];
-    }),
-  );
 
 /** Whether the next run may not know how this run ended, because the process had a fault. */
 function mayBeUnrecorded(run: Run): boolean {
@@ -58,8 +47,10 @@ const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
   });
 
 /** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
-function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run): number {
+function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run, next: Run): number {
   const { retry, hasNoPolicy } = run.subscriber;
+  // Without `retry`, the previous release does not store the back-off of a stream.
+  if (run.stream && !retry && isOfPreviousRelease(run) && !isOfPreviousRelease(next)) return 0;
   const isLeftToPubSub = isOfPreviousRelease(run)
     ? !retry && (!hasNoPolicy || excused('unreadSubscription', mayBeUnchecked(run)))
     : // Under a dead-letter policy, each redelivery of a nacked message is an attempt.
@@ -138,7 +129,8 @@ export function faultOfLetter(
     : unreleasedClaimsOf(outcome, claim, publishedAtMs, letter.atMs);
   const reasons = ['attempts', ...(runs.some((run) => run.isUnreadable) ? ['malformed'] : [])];
   const crashes = outcome.crashes.filter(isOf(delivery)).length;
-  if (reasons.includes(letter.reason) && failures + Math.max(mishaps, crashes) >= limit) return false;
+  if (reasons.includes(letter.reason) && failures + Math.max(mishaps, crashes) >= limit)
+    return false;
   return `${nameOf(delivery)} is a dead letter (${letter.reason}) after ${failures} failures`;
 }
 
@@ -156,15 +148,15 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           followedIn(outcome, 'failed').filter(
-            ({ run }) =>
-              leastBackOffMs(outcome, run) > 0 &&
+            ({ run, next }) =>
+              leastBackOffMs(outcome, run, next) > 0 &&
               !excused('duplicateOfDeadLetter', letterOf(outcome, run) !== undefined) &&
               !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);
             return (
-              afterMs < leastBackOffMs(outcome, run) &&
+              afterMs < leastBackOffMs(outcome, run, next) &&
               `${nameOf(next)} ran ${afterMs} ms after attempt ${run.attempt} had failed`
             );
           },
@@ -203,7 +195,9 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
             !letterOf(outcome, run);
           return (
             isOwn &&
-            lateMs > allowedDelayMs(outcome, { ...run, untilMs }, next) + (outcome.wakeDelayMs?.(run) ?? 0) &&
+            lateMs >
+              allowedDelayMs(outcome, { ...run, untilMs }, next) +
+                (outcome.wakeDelayMs?.(run) ?? 0) &&
             `attempt ${next.attempt} of ${nameOf(run)} was ${lateMs} ms late`
           );
         }),
@@ -221,25 +215,30 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         each(
           followedIn(outcome, 'failed').filter(
             ({ run }) =>
- run.stream && !blocksStream(run) && run.attempt === limitOf(run.subscriber, run.stream),
+              run.stream &&
+              !blocksStream(run) &&
+              run.attempt === limitOf(run.subscriber, run.stream),
           ),
           ({ run }) => !mayBeUnrecorded(run) && `${nameOf(run)} ran again after its last attempt`,
         ),
         each(outcome.runs, (run) => {
           const { attempt, subscriber, stream, beganAtMs } = run;
-          const hasLimit = !blocksStream(run) && !mayLackLimit(outcome, run);
-          if (hasLimit && attempt > limitOf(subscriber, stream))
+          if (!mayLackLimit(outcome, run) && attempt > limitOf(subscriber, stream))
             return `${nameOf(run)} had attempt ${attempt}`;
           if (
             !countsExactly(outcome) ||
             run.call.length > 1 ||
             finishedAtMs(outcome, run) < beganAtMs ||
- outcome.blocks.some((one) => isOf(run)(one) && (one.resumedAtMs ?? beganAtMs) < beganAtMs)
+            outcome.blocks.some(
+              (one) => isOf(run)(one) && (one.resumedAtMs ?? beganAtMs) < beganAtMs,
+            )
           )
             return false;
           const failures = failuresOf(outcome, run, beganAtMs - 1);
+          // A blocked stream repeats the last attempt.
+          const last = blocksStream(run) ? limitOf(subscriber, stream) : Number.POSITIVE_INFINITY;
           return (
-            attempt !== failures + 1 &&
+            attempt !== Math.min(failures + 1, last) &&
             `${nameOf(run)} was told attempt ${attempt} after ${failures} failures`
           );
         }),

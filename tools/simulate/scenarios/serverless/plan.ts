@@ -131,9 +131,28 @@ export function withoutWakeUps(plan: Plan): Plan {
       ]),
     ),
   }));
+  // A blocked stream needs a tick. So does a long wait under a dead-letter policy, unless it is the
+  // back-off of a message without a stream.
+  const subscribers = plan.setup.subscribers.map((one) => ({ ...one, hasNoOnPoison: false }));
+  const hasWaits = items.some(
+    ({ stream, steps }) =>
+      stream ||
+      Object.values(steps)
+        .flat()
+        .some(({ kind }) => kind === 'wait'),
+  );
   return {
     ...plan,
-    setup: { ...plan.setup, hasWakeUps: false, hasTicks: false, hasQueue: false, form: 'fetch', endsAtDeadline: false },
+    setup: {
+      ...plan.setup,
+      subscribers,
+      hidesAttempts: plan.setup.hidesAttempts || hasWaits,
+      hasWakeUps: false,
+      hasTicks: false,
+      hasQueue: false,
+      form: 'fetch',
+      endsAtDeadline: false,
+    },
     items,
     disasters: plan.disasters.filter(({ kind }) => kind === 'restart'),
     calls: calmCalls,

@@ -21,6 +21,10 @@ export const serverlessProtections: readonly Protection[] = [
     name: 'a wake-up fails if it cannot create the next one',
     bug: rewrite('$_ ? $_ : $waking', '$waking.catch(() => {})'),
   },
+  {
+    name: 'a guard stays unacked while only its redelivery would retry the parked head',
+    bug: remove,
+  },
   { name: 'a pass runs retried dead letters', bug: force(false) },
   { name: 'a wake-up runs the relay', bug: force(false) },
   { name: 'a tick runs the relay', bug: rewrite('$_.pass()', 'Promise.resolve([])') },

@@ -10,9 +10,9 @@ import { createQueue } from '../../fakes/cloud-tasks.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { watchBlocks } from '../retries/blocked-streams.ts';
-import { backOffsEndMs } from '../retries/policy.ts';
 import { nothingSeen } from '../retries/outcome.ts';
 import { day, hour } from '../retries/plan.ts';
+import { backOffsEndMs } from '../retries/policy.ts';
 import * as retries from '../retries/run.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { endpointOf, pushTo, taskTo, tick, tickEachMinute } from './callers.ts';
@@ -112,7 +112,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       world,
       `operator of ${stream}`,
       () => [front],
-      () => front.request({ kind: 'user' }, ({ toolkit }) => toolkit.streams.resume(name, stream)),
+      () =>
+        front.request({ kind: 'user', subscription: name }, ({ toolkit }) =>
+          toolkit.streams.resume(name, stream),
+        ),
     ),
   );
   if (hasTicks) void tickEachMinute(world, front);

@@ -1,5 +1,5 @@
+import { followedIn } from '../retries/outcome.ts';
 import { day } from '../retries/plan.ts';
-import { followedIn } from '../retries/waiting-guarantees.ts';
 import type { Outcome } from './outcome.ts';
 import { isWoken, type Setup } from './plan.ts';
 
@@ -12,7 +12,9 @@ const retriesIf =
 
 /** The situations that this scenario is meant to produce, each with a function that counts it. */
 export const situations: Readonly<Record<string, Count>> = {
-  'a retry runs with wake-ups and no schedule': retriesIf(({ hasWakeUps, hasTicks }) => hasWakeUps && !hasTicks),
+  'a retry runs with wake-ups and no schedule': retriesIf(
+    ({ hasWakeUps, hasTicks }) => hasWakeUps && !hasTicks,
+  ),
   'a retry runs with a schedule and no wake-ups': retriesIf(
     ({ hasWakeUps, hasTicks }) => hasTicks && !hasWakeUps,
   ),
