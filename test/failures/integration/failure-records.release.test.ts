@@ -148,23 +148,6 @@ test.each([
   },
 );
 
-test('the last attempt of the subscription’s dead-letter policy sets givenUp', async () => {
-  const ptk = await connectedAnew();
-  const [[topic], [letters]] = [
-    await ptk.pubsub.createTopic('crm'),
-    await ptk.pubsub.createTopic('letters'),
-  ];
-  const retryPolicy = { minimumBackoff: { seconds: 1 }, maximumBackoff: { seconds: 1 } };
-  await topic.createSubscription('crm', {
-    retryPolicy,
-    deadLetterPolicy: { deadLetterTopic: letters.name, maxDeliveryAttempts: 5 },
-  });
-  await ptk.subscribe('crm', fail);
-  await ptk.publish('crm', { key: 'k', text: 'a' });
-  await time.advance(10_000);
-  expect(await inspecting(ptk).record()).toMatchObject({ attempts: 5, givenUp: true });
-});
-
 test.each(modes.slice(0, 2))(
   'with %s the head of a blocked stream is neither retrying nor given up',
   async (_, options) => {

@@ -5,11 +5,11 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import { served } from '../../support/clients/pushes.ts';
 
 test.each([
-  ['leaves its failures to Pub/Sub', undefined, 'dead', undefined],
-  ['uses its configured topic', 'configured', 'configured', 'attempts'],
+  ['only stores its dead letter', undefined, 'dead', []],
+  ['uses its configured topic', 'configured', 'configured', ['attempts']],
 ])(
   "a receiver that may not publish to its policy's topic %s",
-  async (_, deadLetterTopic, destination, reason) => {
+  async (_, deadLetterTopic, destination, copies) => {
     const emulator = await startEmulator({ time: manualTime(), strict: true });
     onTestFinished(() => emulator.close());
     const log = silentLog;
@@ -41,11 +41,14 @@ test.each([
     onTestFinished(() => ptk.close());
     receiver = await ptk.receive('crm', () => Promise.reject(new Error('down')), {
       token: 'platform',
+      retry: { attempts: 6 },
     });
 
-    await admin.publish('orders', { text: 'a' });
+    await admin.publish('orders', { key: 'a', text: 'a' });
     for (let step = 0; step < 6; step++) await emulator.time.advance(60_000);
     const letters = emulator.pubsub.messages(`projects/shop/subscriptions/${destination}`);
-    expect(letters.map(({ message }) => message.attributes['ptk-dead-reason'])).toEqual([reason]);
+    expect(letters.map(({ message }) => message.attributes['ptk-dead-reason'])).toEqual(copies);
+    expect(await Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ attempts: 6 }]);
+    expect(await ptk.retryNow('crm', 'a')).toMatchObject({ reason: 'dead-letter' });
   },
 );

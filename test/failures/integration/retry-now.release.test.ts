@@ -47,24 +47,17 @@ const modes = [
   ['a batch in a transaction', { batch: { size: 1 }, transaction: true }],
 ] as const;
 
-test.each([
-  ...modes.map(([mode, options]) => [`Pub/Sub's back-off, with ${mode}`, options] as const),
-  ...modes
-    .slice(0, 2)
-    .map(
-      ([mode, options]) => [`a stored retry, with ${mode}`, { ...options, ...storedWait }] as const,
-    ),
-])(
-  'concurrent retryNow calls run a message that failed in %s once, immediately',
+test.each(modes)(
+  'concurrent retryNow calls run a message that failed with %s once, immediately',
   async (_, options) => {
     const ptk = await connectedAnew();
     await createSubscription(ptk);
     const { state, handle } = broken();
-    await ptk.subscribe('crm', handle, { ...(options as object), consumer: 'sync' });
+    await ptk.subscribe('crm', handle, { ...(options as object), ...storedWait, consumer: 'sync' });
     await publish(ptk);
     await ptk.settled();
     const retryAtMs =
-      'retry' in options ? expect.closeTo(time.nowMs() + 10 * minute, -2) : undefined;
+      expect.closeTo(time.nowMs() + 10 * minute, -2);
     expect(await retrying(ptk)).toMatchObject([
       { consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs },
     ]);
@@ -90,17 +83,14 @@ test.each([
   },
 );
 
-test.each([
-  ["Pub/Sub's back-off", {}],
-  ['a stored retry', storedWait],
-])('another process wakes a push service for a message in %s', async (_, options) => {
+test('another process wakes a push service for a stored retry', async () => {
   const ptk = await withQueue.connectedAnew({ cpu: 'requests' });
   const pushEndpoint = await served(
     (request, response) => void receiver.listener(request, response),
   );
   await createSubscription(ptk, { pushConfig: { pushEndpoint }, ackDeadlineSeconds: 60 });
   const { state, handle } = broken();
-  const receiver = await ptk.receive('crm', handle, options);
+  const receiver = await ptk.receive('crm', handle, storedWait);
   await publish(ptk, { text: 'x'.repeat(70_000) });
   await time.advance(minute);
   state.isMended = true;
@@ -115,16 +105,13 @@ test.each([
   expect([state.failures, state.done.length, backlog('crm')]).toEqual([1, 1, 0]);
 });
 
-test.each([
-  ["Pub/Sub's back-off", {}],
-  ['a stored retry', storedWait],
-])(
-  'a failed retryNow during %s uses one attempt, and a stale request is refused',
-  async (_, options) => {
+test(
+  'a failed retryNow uses one attempt, and a stale request is refused',
+  async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk);
     const { state, handle } = broken();
-    await ptk.subscribe('crm', handle, options);
+    await ptk.subscribe('crm', handle, storedWait);
     await publish(ptk);
     await ptk.settled();
     await ptk.retryNow('crm', 'k', { attempts: 1 });
@@ -141,11 +128,14 @@ test.each([
   },
 );
 
-test('a copy that was not run in time is deleted, since its key may have expired', async () => {
+test.each([
+  ['runs at once', 0, 1],
+  ['is deleted if it was not run in time, since its key may have expired', 16 * minute, 0],
+])('a copy that 0.7.0 stored for retryNow %s', async (_, ageMs, runs) => {
   const ptk = await connectedAnew();
   await createSubscription(ptk);
   const { state, handle } = broken();
-  const first = await ptk.subscribe('crm', handle);
+  const first = await ptk.subscribe('crm', handle, storedWait);
   await publish(ptk);
   await ptk.settled();
   await first.close();
@@ -154,20 +144,15 @@ test('a copy that was not run in time is deleted, since its key may have expired
   const owner = { consumer: 'crm', subscription: 'crm' };
   await retries.nextDueAtMs(owner);
   const [id = ''] = await retries.due(owner, 1);
-  const copy = (await retries.get(id)) ?? expect.fail();
-  await retries.remove(id, copy.version);
+  const { record, version } = (await retries.get(id)) ?? expect.fail();
+  const copy = { ...record, isCopy: true, agedFromMs: time.nowMs() } as const;
+  await retries.put(id, copy, version, 'forever');
 
-  // Simulates a push service that misses its wake-up: Pub/Sub's redelivery is handled, while the
-  // copy that was stored for the retry stays in the database.
   state.isMended = true;
-  const second = await ptk.subscribe('crm', handle);
-  await time.advance(11 * minute);
-  await second.close();
-  await time.advance(9 * 1_440 * minute);
-  await retries.put(id, copy.record, 'absent', 'forever');
+  await time.advance(ageMs);
   await ptk.subscribe('crm', handle);
   await ptk.settled();
-  expect([state.done.length, await storedIn(ptk, 'retries').count()]).toEqual([1, 0]);
+  expect([state.done.length, await storedIn(ptk, 'retries').count()]).toEqual([runs, 0]);
 });
 
 test('a wait that the handler asked for is ended too', async () => {
@@ -185,20 +170,17 @@ test('a wait that the handler asked for is ended too', async () => {
   expect(runs).toBe(2);
 });
 
-test.each([
-  ['in-stream', {}, { stream: 's' }],
-  ['not-stored', { shadow: true }, {}],
-])(
-  'retryNow is refused as %s, and the list shows canRetryNow: false',
-  async (reason, options, message) => {
+test(
+  'retryNow is refused in a stream, and the list shows canRetryNow: false',
+  async () => {
     const ptk = await connectedAnew();
     await createSubscription(ptk);
     const { state, handle } = broken();
-    await ptk.subscribe('crm', handle, options);
-    await publish(ptk, message);
+    await ptk.subscribe('crm', handle);
+    await publish(ptk, { stream: 's' });
     await ptk.settled();
     expect(await retrying(ptk)).toMatchObject([{ canRetryNow: false }]);
-    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason });
+    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason: 'in-stream' });
     await ptk.settled();
     expect(state.failures).toBe(1);
   },
