@@ -8,6 +8,7 @@ import {
   lettersIn,
 } from '../../shared/failures/dead-letters/causes.ts';
 import { ordersBySubscription } from '../../shared/failures/dead-letters/decide-order.ts';
+import { isLeftByRetry } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import { orderLines } from '../advice/order-lines.ts';
 import { confirm } from '../command-line/dialog.ts';
@@ -20,20 +21,28 @@ import { discardLines, groupJson, lettersText } from './lines.ts';
 import { type Call, missingIndex, type Runner, targetOf } from './runner.ts';
 
 /**
- * Finds how retrying the selected dead letters would change the message order.
+ * Finds how retrying the selected dead letters would change the message order, and how many the
+ * retry would leave.
  * @param causes the selection's groups, if they were already read
  */
-async function ordersOf(
+async function previewOfRetry(
   search: DeadLetterSearch,
   of: DeadLetterSelection | CauseRange,
   causes: readonly DeadLetterGroup[] | undefined,
   limit: number,
-): Promise<OutOfOrder[]> {
-  const found =
-    'group' in of || of.id === undefined
-      ? (causes ?? (await search.causes(of, limit)).rows)
-      : [await search.deadLetter(of.id)].filter((one) => one?.state === 'dead');
-  return ordersBySubscription(found.map((one) => one?.outOfOrder));
+): Promise<Pick<Selection, 'orders' | 'left'>> {
+  if ('query' in of && of.id !== undefined) {
+    const one = await search.deadLetter(of.id);
+    return { orders: ordersBySubscription(one?.state === 'dead' ? [one.outOfOrder] : []), left: 0 };
+  }
+  const groups = causes ?? (await search.causes(of, limit)).rows;
+  const { left = [], retried = [] } = Object.groupBy(groups, ({ reason }) =>
+    isLeftByRetry(of, reason) ? 'left' : 'retried',
+  );
+  return {
+    orders: ordersBySubscription(retried.map(({ outOfOrder }) => outOfOrder)),
+    left: lettersIn(left),
+  };
 }
 
 /** The dead letters that a retry or discard selects. */
@@ -44,6 +53,8 @@ interface Selection {
   /** The groups, for a discard by filter, which lists them before it asks. */
   readonly listedGroups: readonly DeadLetterGroup[] | undefined;
   readonly orders: readonly OutOfOrder[];
+  /** How many of them a retry leaves, because it could repeat an effect. */
+  readonly left: number;
 }
 
 /** What the command line asks for. */
@@ -66,7 +77,8 @@ async function readSelection(
     of && (isListed || 'cause' in of) ? (await search.causes(of, limit)).rows : undefined;
   if (search.summary().lacksIndex) throw missingIndex();
   const runs = verb === 'retry' && (id === undefined || !(await deadLetters.isOutdated(id)));
-  const orders = runs && of ? await ordersOf(search, of, causes, limit) : [];
+  const preview =
+    runs && of ? await previewOfRetry(search, of, causes, limit) : { orders: [], left: 0 };
   const counted = causes
     ? lettersIn(causes)
     : of &&
@@ -74,7 +86,7 @@ async function readSelection(
         ? (await search.countDeadLetterGroup(of, 2 ** 30)).count
         : await deadLetters.count(of));
   const count = Math.min(counted ?? 0, limit);
-  return { of, count, listedGroups: isListed ? (causes ?? []) : undefined, orders };
+  return { of, count, listedGroups: isListed ? (causes ?? []) : undefined, ...preview };
 }
 
 /** Asks on a terminal. Without one, a discard by filter needs `--yes`. @throws UsageError */
@@ -90,10 +102,14 @@ async function confirmDiscard(call: Call, { count, listedGroups }: Selection): P
 const outOfOrderOf = ({ orders }: Selection) => (orders.length > 0 ? orders : undefined);
 
 function dryRunText(selection: Selection, json: boolean | undefined): string {
-  const { count: selected, listedGroups } = selection;
-  if (!json) return `${lettersText(selected)} selected. Nothing was changed.`;
-  const groups = listedGroups?.map(groupJson);
-  return JSON.stringify({ deadLetters: { selected, groups, outOfOrder: outOfOrderOf(selection) } });
+  const { count: selected, listedGroups, left } = selection;
+  const leaves =
+    left > 0
+      ? ` ${left} would be left, because a retry can repeat an effect; select those by id, --group or --reason.`
+      : '';
+  if (!json) return `${lettersText(selected)} selected.${leaves} Nothing was changed.`;
+  const [groups, outOfOrder] = [listedGroups?.map(groupJson), outOfOrderOf(selection)];
+  return JSON.stringify({ deadLetters: { selected, left: left || undefined, groups, outOfOrder } });
 }
 
 const leftText = (id: string, key: string, why: string, json: boolean | undefined): string =>

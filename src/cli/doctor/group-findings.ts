@@ -8,6 +8,7 @@ import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
 import { toolkitCommand } from '../../operator/diagnosis/toolkit-command.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
+import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import { errorCommandsOf } from '../advice/printed-commands.ts';
 import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText, unsplitText } from '../dead-letters/lines.ts';
@@ -88,8 +89,7 @@ function remedyOf(group: CauseGroup, shell: Shell): Finding {
 export function findingOfLetters(group: DeadLetterGroup): Finding {
   const { subscription, consumer, reason, count, failure, oldestAtMs, outOfOrder, latestId } =
     group;
-  // No retry is recommended here, because it would run a second message under the same key.
-  const needsDecision = reason === 'conflict' || reason === 'abandoned';
+  const needsDecision = repeatOf(reason) !== undefined;
   const others = [needsDecision ? 'retry' : 'list', 'discard'] as const;
   return {
     level: 'error',

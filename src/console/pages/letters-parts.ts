@@ -9,6 +9,7 @@ import {
   withoutDetails,
 } from '../../shared/core/errors.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
+import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import type { DeadLetterRow, GroupKey } from '../../shared/failures/dead-letters/inspection.ts';
 import { evidenceOf } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';
@@ -86,21 +87,13 @@ export const factsOfGroup = (group: GroupKey): readonly (readonly [string, Shown
   ],
 ];
 
-const risks = new Map<Reason, string>([
-  [
-    'conflict',
-    'A conflict runs in addition to the message that was handled under its key, with another idempotency key.',
-  ],
-  ['abandoned', 'If the interrupted run had its effect, a retry repeats it.'],
-]);
-
 /** Whether a retry may repeat a side effect, so that even a single retry needs a confirmation. */
-export const isRiskyToRetry = (reason: Reason): boolean => risks.has(reason);
+export const isRiskyToRetry = (reason: Reason): boolean => repeatOf(reason) !== undefined;
 
 export const consequenceOfRetry = (reason: Reason, isImported: boolean): string =>
   [
     'Each message runs once more. One that fails becomes a dead letter again.',
-    risks.get(reason),
+    repeatOf(reason),
     isImported &&
       'An imported dead letter may be republished to its topic, where other subscriptions receive it too; they drop it as a duplicate if it has a key.',
   ]

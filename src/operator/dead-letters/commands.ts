@@ -13,6 +13,10 @@ import {
   retryRequested,
 } from '../../shared/failures/dead-letters/decide.ts';
 import { withOrderOfRetry } from '../../shared/failures/dead-letters/decide-order.ts';
+import {
+  isLeftByRetry,
+  whyLeftByRetry,
+} from '../../shared/failures/dead-letters/decide-repeats.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import type { DeadLetterInspection } from '../../shared/failures/dead-letters/inspection.ts';
 import {
@@ -188,21 +192,32 @@ export function createDeadLetterCommands(parts: CommandParts) {
     };
   };
 
-  async function* chosen({
-    of,
-    batch,
-    limit = Number.POSITIVE_INFINITY,
-  }: DeadLetterCommandWork): AsyncGenerator<ListedDeadLetter> {
+  async function* chosen(
+    verb: DeadLetterAction,
+    { of, batch, limit = Number.POSITIVE_INFINITY, onResult }: DeadLetterCommandWork,
+  ): AsyncGenerator<ListedDeadLetter> {
     const all = 'group' in of ? ofGroup(parts, parts.inspect, of) : selected(parts, of);
     const rev = 'rev' in of ? of.rev : undefined;
+    const left = new Map<Reason, number>();
     let count = 0;
     for await (const letter of all) {
       if (batch && (letter.writtenAtMs > batch.untilMs || letter.record.batch === batch.id))
         continue;
       if (rev !== undefined && letter.record.rev !== rev) continue;
+      const { reason } = letter.record;
+      if (verb === 'retry' && isLeftByRetry(of, reason)) {
+        left.set(reason, (left.get(reason) ?? 0) + 1);
+        onResult?.(letter, { kind: 'left', why: whyLeftByRetry(reason) });
+        continue;
+      }
       yield letter;
-      if (++count === limit) return;
+      if (++count === limit) break;
     }
+    for (const [reason, letters] of left)
+      log.warn(
+        { reason, letters },
+        'dead letters left, because their retry can repeat an effect; select them by id or reason',
+      );
   }
 
   /** @returns how many it retried or discarded */
@@ -234,7 +249,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
     };
     await forEachConcurrently(
       writesAtOnce,
-      verb === 'retry' ? inRetryOrder(parts, chosen(given)) : chosen(given),
+      verb === 'retry' ? inRetryOrder(parts, chosen(verb, given)) : chosen(verb, given),
       one,
     );
     return count;
