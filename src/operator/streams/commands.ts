@@ -26,6 +26,7 @@ import {
   wakeStream,
 } from './change-cursor.ts';
 import { commandContextOf, type FifoCommandParts } from './context.ts';
+import { passesHandled } from './decide-reset.ts';
 import { createStatusReader, type StreamStatus } from './status.ts';
 
 /**
@@ -71,7 +72,8 @@ export type FifoCommands = {
   /**
    * Moves the cursor to just after sequence number `to` of an epoch. The default is the start of
    * the newer epoch whose messages are parked. Skipped messages become dead letters, whether they
-   * are parked now or arrive later.
+   * are parked now or arrive later. It moves back only over skipped sequence numbers; use `replay`
+   * to run handled messages again.
    */
   reset(
     stream: string,
@@ -217,8 +219,8 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
           return `epoch ${epoch} of stream ${stream} is over; the current epoch is ${cursor.epoch}`;
         if (cursor && epoch === cursor.epoch && given === undefined)
           return `no newer epoch of stream ${stream} is waiting, and its cursor is at ${cursor.last}; set "to" to choose a new position`;
-        if (cursor && epoch === cursor.epoch && to < (cursor.unrecorded ?? 0))
-          return `sequence number ${cursor.unrecorded} of stream ${stream} is done without a dedup record, and would run again; set "to" to at least that number, or use replay`;
+        if (cursor && epoch === cursor.epoch && passesHandled(cursor, to))
+          return `stream ${stream} is at ${cursor.last}, and reset does not move back over handled messages; to run them again, use replay from ${to + 1}`;
         return (claimed, writeId) => {
           if (!cursor) return { ...freshCursor(epoch, to + 1), opId: writeId };
           return epoch > cursor.epoch

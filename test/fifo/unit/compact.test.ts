@@ -194,13 +194,13 @@ describe('a message of a compact stream', () => {
     for (const seq of [1, 2]) await deliver(once(seq), context());
     expect(await commands().reset('s', { to: 1 })).toEqual({
       kind: 'refused',
-      reason: expect.stringContaining('number 2 of stream s'),
+      reason: expect.stringContaining('use replay from 2'),
     });
     await commands().replay('s', 2);
     for (const seq of [1, 2, 2]) await deliver(once(seq), context());
     expect([handle.runs, (await commands().reset('s', { to: 1 })).kind]).toEqual([
       [1, 2, 2],
-      'done',
+      'refused',
     ]);
   });
 });

@@ -119,6 +119,34 @@ describe('reset', () => {
     });
   });
 
+  test.each([
+    ['a few', 5],
+    ['more than a cursor lists', 5_000],
+  ])('moves back over skipped sequence numbers, %s, and no further', async (_, far) => {
+    const { process, commands } = fifoProcesses('park');
+    const handle = recording();
+    const worker = process()(handle);
+    for (const number of [1, 2]) await worker(numbered(number), context());
+    await commands().reset('s', { to: far });
+    expect(await commands().reset('s', { to: 1 })).toEqual({
+      kind: 'refused',
+      reason: expect.stringContaining('use replay from 2'),
+    });
+    expect(await commands().reset('s', { to: 2 })).toMatchObject({ kind: 'done' });
+    await worker(numbered(3), context());
+    expect(handle.runs).toEqual([1, 2, 3]);
+  });
+
+  test('does not move back during a replay', async () => {
+    const { process, commands } = fifoProcesses('park');
+    const worker = process()(recording());
+    for (const number of [1, 2, 3, 4]) await worker(numbered(number), context());
+    await commands().replay('s', 3);
+    await commands().skip('s', 3);
+    for (const to of [0, 2])
+      expect(await commands().reset('s', { to })).toMatchObject({ kind: 'refused' });
+  });
+
   test('never goes to an older epoch', async () => {
     const { process, commands } = fifoProcesses('park');
     await process()(recording())(numbered(1), context());
