@@ -1,5 +1,5 @@
 import type { Failure } from '../core/errors.ts';
-import { checkedKey, hash } from '../core/message.ts';
+import { fittingKey, hash } from '../core/message.ts';
 import type { Stored, Version } from '../core/ports.ts';
 import { firstRev, refuseUnreadable } from '../core/records.ts';
 import { endOfWait, restOfWait, type Wait, waitFor } from '../core/wait.ts';
@@ -80,6 +80,10 @@ export const isDuplicateOrConflict = <Decision extends { readonly kind: string }
 export const isWithinTtl = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): boolean =>
   nowMs < writtenAtMs + record.ttlMs;
 
+/** A running record does not expire. */
+export const isInForce = (stored: Stored<DedupRecord>): boolean =>
+  stored.record.state === 'running' || isWithinTtl(stored);
+
 /** How long a run still holds its key; 0 if no run does. */
 export const leaseLeftMs = ({ record, writtenAtMs, nowMs }: Stored<DedupRecord>): number =>
   record.state === 'running' ? Math.max(writtenAtMs + record.leaseMs - nowMs, 0) : 0;
@@ -105,15 +109,13 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
   const isOver = record.state !== 'running' && !isWithinTtl(current);
   if (isOver) return { kind: 'run', write: running(claim, leftBy(record), 1) };
   if (isReplaced(record, claim)) return { kind: 'duplicate', record };
-  if (wasReplacedEarlier(record, claim)) return { kind: 'conflict', record };
+  // The key belongs to the message that an operator has accepted.
+  if (record.supersedes && !isSameContent(record, claim)) return { kind: 'conflict', record };
   // The failures of a dead letter say nothing about a corrected message under its key.
   const isGivenUp = record.givenUp || (record.state === 'failed' && record.retrying === null);
   const isCorrected = isGivenUp && record.attempts > 0 && !isSameContent(record, claim);
   if (isCorrected && (record.state === 'failed' || claim.effects === 'internal'))
-    return {
-      kind: 'run',
-      write: running(claim, { ...leftBy(record), ...replacedBy(record) }, 1),
-    };
+    return { kind: 'run', write: running(claim, leftBy(record), 1) };
   // A reopened key belongs to the message that had finished it.
   if (reopeningOf(record)?.wasDone && !record.givenUp && !isSameContent(record, claim))
     return { kind: 'conflict', record };
@@ -125,11 +127,6 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
   if (staysGivenUp || hasUsedAttempts(claim, record.attempts)) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
-
-/** Whether a message has run under the key, and is listed in `formerSupersedes`. */
-const wasReplacedEarlier = (record: DedupRecord, claim: Claim): boolean =>
-  Boolean(record.supersedes && record.formerSupersedes?.some((one) => isKnownBy(one, claim))) &&
-  !isSameContent(record, claim);
 
 /** Decides on a key that a run has claimed, and has neither completed nor released. */
 function decideTakeover(
@@ -264,11 +261,6 @@ const leftBy = ({ rev, givenUp, retrying, phase }: DedupRecord): Partial<DedupRe
   ...(retrying && { retrying: null }),
 });
 
-const replacedBy = ({ supersedes, formerSupersedes }: DedupRecord): Partial<DedupRecord> => ({
-  supersedes,
-  ...(formerSupersedes && { formerSupersedes }),
-});
-
 /** @param before the fields inherited from the key's previous record */
 function running(
   claim: Claim,
@@ -316,13 +308,18 @@ const carriedOver = (
   ...(retrying !== undefined && { retrying }),
 });
 
+/** The key under which an accepted conflict runs (**wire**). */
+export const acceptedKeyOf = (key: string, fingerprint: string): string =>
+  fittingKey(`${key}~${hash(fingerprint).slice(0, 16)}`);
+
 /**
- * The handler's idempotency key. It is the dedup key, unless `redrive --as accept-new` let this
- * message replace another. A replacement gets a new key, because other services have already seen
- * the old one.
+ * The handler's idempotency key. An accepted conflict has its own, because other services have
+ * already seen the dedup key.
  */
-export const effectKeyOf = ({ key, fingerprint, supersedes }: DedupRecord): string =>
-  supersedes === null ? key : checkedKey(`${key}~${hash(fingerprint).slice(0, 16)}`, 'the key');
+export const effectKeyOf = (
+  { key, fingerprint, supersedes }: DedupRecord,
+  isAccepted = false,
+): string => (isAccepted || supersedes !== null ? acceptedKeyOf(key, fingerprint) : key);
 
 /** Why a delivery is a duplicate: which part of the system made the second copy. */
 type DuplicateKind = 'redelivery' | 'publisher_retry' | 'hop';

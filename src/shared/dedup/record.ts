@@ -22,14 +22,11 @@ export type DedupRecord = Phased & {
   readonly key: string;
   readonly fingerprint: string;
   /**
-   * The fingerprint of the message that an operator replaced with this one. Copies of the replaced
-   * message remain duplicates.
+   * A stored record may name a message that an operator has replaced with this one. Copies of the
+   * replaced message are duplicates. A new record has `null`.
    */
   readonly supersedes: string | null;
-  /**
-   * The earlier values of `supersedes`, and the fingerprints of crashed runs that an accepted
-   * conflict has displaced. Copies of those messages are conflicts.
-   */
+  /** Kept with `supersedes`, for the previous release. */
   readonly formerSupersedes?: readonly string[];
   readonly seqRef: SequenceRef | null;
   /** The message id of the latest run; empty for work without a message. */

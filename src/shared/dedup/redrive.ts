@@ -1,14 +1,14 @@
 import type { Stored } from '../core/ports.ts';
+import { firstRev } from '../core/records.ts';
 import {
-  anyContent,
   type Content,
   type DedupRecord,
+  isInForce,
   isReplaced,
   isSameContent,
   leaseLeftMs,
-  reopeningOf,
 } from './decide.ts';
-import { decodeRecord, type Unreadable } from './record.ts';
+import { decodeRecord, isGivenUp, type Unreadable } from './record.ts';
 
 /**
  * An operator's decision on a dead letter: run its message (`accept-new`), or keep the stored
@@ -16,7 +16,15 @@ import { decodeRecord, type Unreadable } from './record.ts';
  */
 export type Redrive = 'accept-new' | 'keep-old';
 
-type RedriveDecision =
+/** The message needs a record of its own, because its key belongs to another message. */
+type Acceptance = {
+  readonly kind: 'accept';
+  readonly beside: Stored<DedupRecord>;
+  readonly fingerprint: string;
+};
+
+export type RedriveDecision =
+  | Acceptance
   /** Write the record, and then publish the message if `runs` is true. */
   | { readonly kind: 'write'; readonly write: DedupRecord; readonly runs: boolean }
   /** Publish the message; the record needs no change. */
@@ -26,67 +34,106 @@ type RedriveDecision =
   | { readonly kind: 'busy'; readonly retryAfterMs: number }
   | Unreadable;
 
+/** What a dead letter says about its key. */
+export interface RerunLetter {
+  readonly reason: string;
+  /** Its message, if the dead letter is about the record of its key. */
+  readonly content?: Content | undefined;
+  /** The fingerprint that the dedup record had when the message became a dead letter. */
+  readonly stored?: string | undefined;
+}
+
 /**
- * Decides how a redrive changes the dedup record of a dead letter. The operation is idempotent:
- * `decideRedrive(await store.get(id), { runId, as: 'accept-new', fingerprint })`.
+ * Decides the redrive or retry of a dead letter. The operation is idempotent. Another message keeps
+ * its record, unless the operator declares its crashed run done, which the dead letter must name.
+ * @param current the message's own record, or else that of its key
  */
-export function decideRedrive(
-  stored: Stored<DedupRecord> | undefined,
-  { runId, as, ...content }: Content & { readonly runId: string; readonly as: Redrive },
+export function decideRerun(
+  current: Stored<DedupRecord> | undefined,
+  { reason, content, stored }: RerunLetter,
+  { runId, as }: { readonly runId: string; readonly as: Redrive },
 ): RedriveDecision {
-  if (!stored) return { kind: as === 'accept-new' ? 'publish' : 'settled' };
-  const record = freeRecordOf(stored);
+  if (!content) return decideResend(current, runId);
+  if (!current) return { kind: as === 'accept-new' ? 'publish' : 'settled' };
+  const decoded = decodeRecord(current);
+  if ('found' in decoded) return decoded;
+  const isSame = isSameContent(current.record, content);
+  if (!isSame && as === 'accept-new') {
+    if (!isInForce(current)) return { kind: 'publish' };
+    // A replaced message has been handled, unless its run had crashed.
+    if (isReplaced(current.record, content) && reason !== 'abandoned') return { kind: 'settled' };
+    // Nobody has decided that this message may run in addition to the other.
+    if (reason === 'attempts') return decideResend(current, runId);
+    return { kind: 'accept', beside: current, fingerprint: content.fingerprint };
+  }
+  const record = freeRecordOf(current);
   if ('kind' in record) return record;
-  const { fingerprint } = content;
-  const isSame = isSameContent(record, content);
   if (as === 'keep-old') {
-    if (record.state !== 'running') return { kind: 'settled' };
+    const isNamed = isSame || (reason === 'abandoned' && stored === record.fingerprint);
+    if (record.state !== 'running' || !isNamed) return { kind: 'settled' };
     return { kind: 'write', write: { ...revised(record, runId), state: 'done' }, runs: false };
   }
-  if (isSame && record.state === 'done') return { kind: 'settled' };
-  const replay = isSame ? undefined : reopeningOf(record);
-  // A cancelled replay restores `done` if `wasDone` is set, and the new message has not run.
-  const next = {
-    ...revised(record, runId),
-    ...(replay && { replay: { ...replay, wasDone: false } }),
-  };
-  const hasFinishedRun = replay?.wasDone && !record.givenUp;
-  if (record.state === 'failed' && !hasFinishedRun) {
-    // Protection: a redrive resets the attempts of a message.
-    if (isSame && record.attempts === 0) return { kind: 'publish' };
-    // There is no finished run to replace. A failed or previously accepted message may still
-    // arrive, and whichever arrives first runs.
-    const supersedes = isReplaced(record, content) ? null : record.supersedes;
-    return { kind: 'write', write: { ...next, attempts: 0, fingerprint, supersedes }, runs: true };
-  }
-  const supersedes = isSame ? record.supersedes : record.fingerprint;
-  const replaced = { supersedes, ...(!isSame && formerSupersedesOf(record)) };
-  return {
-    kind: 'write',
-    write: { ...next, state: 'failed', attempts: 0, fingerprint, ...replaced, result: null },
-    runs: true,
-  };
-}
-
-const maxFormerSupersedes = 20;
-
-/** Without this list, a message that was replaced earlier could run again while the key is not done. */
-const formerSupersedesOf = (record: DedupRecord): Partial<DedupRecord> =>
-  record.supersedes || record.formerSupersedes
-    ? { formerSupersedes: formerSupersedesWith(record, record.supersedes) }
-    : {};
-
-function formerSupersedesWith(record: DedupRecord, fingerprint: string | null): string[] {
-  // A list without `supersedes` is left over from an expired record.
-  const all = new Set(record.supersedes ? record.formerSupersedes : []);
-  if (fingerprint) all.add(fingerprint);
-  return [...all].slice(-maxFormerSupersedes);
+  if (record.state === 'done') return { kind: 'settled' };
+  // Protection: a redrive resets the attempts of a message.
+  if (record.state === 'failed' && record.attempts === 0) return { kind: 'publish' };
+  const write: DedupRecord = { ...revised(record, runId), state: 'failed', attempts: 0 };
+  return { kind: 'write', write, runs: true };
 }
 
 /**
- * Like `decideRedrive`, for a dead letter that is unrelated to its key and has no recorded
- * fingerprint. Only the attempt count is reset. The consumer still detects duplicates and
- * conflicts, and reconciles runs with external side effects.
+ * The record of an accepted conflict. It keeps the message's key, by which `erase` finds it.
+ * @param before the record that has its id
+ * @returns `undefined` if another command has come first
+ */
+export function acceptedRecord(
+  { beside: { record, nowMs }, fingerprint }: Acceptance,
+  before: Stored<DedupRecord> | undefined,
+  runId: string,
+): DedupRecord | undefined {
+  if (before && isInForce(before)) return undefined;
+  const { key, leaseMs, ttlMs } = record;
+  const firstSeenAtMs = Math.floor(nowMs);
+  return {
+    v: 1,
+    // The fences of one key grow.
+    rev: Math.max(firstRev(firstSeenAtMs), record.rev + 2, (before?.record.rev ?? 0) + 1),
+    state: 'failed',
+    runId,
+    attempts: 0,
+    leaseMs,
+    ttlMs,
+    key,
+    fingerprint,
+    supersedes: null,
+    seqRef: null,
+    messageId: '',
+    originId: '',
+    firstSeenAtMs,
+    result: null,
+    ...(before?.record.givenUp && { givenUp: null }),
+  };
+}
+
+/**
+ * Restarts the TTL of a key's record, without which a duplicate of an accepted conflict would count
+ * as new. A recent record stays as it is: the default TTL exceeds Pub/Sub's retention by twice that
+ * age.
+ */
+export function outlastingRecord(
+  stored: Stored<DedupRecord>,
+  runId: string,
+): DedupRecord | undefined {
+  const { record, writtenAtMs, nowMs } = stored;
+  const isFinished = record.state === 'done' || (record.state === 'failed' && isGivenUp(record));
+  const age = (nowMs - writtenAtMs) / record.ttlMs;
+  return isFinished && age >= 1 / 16 && age < 1
+    ? { ...record, rev: record.rev + 1, runId }
+    : undefined;
+}
+
+/**
+ * Decides on a dead letter that is unrelated to its key. Only the attempt count is reset. The
+ * consumer still detects duplicates and conflicts, and reconciles runs with external side effects.
  */
 export function decideResend(
   current: Stored<DedupRecord> | undefined,
@@ -98,57 +145,6 @@ export function decideResend(
   // The write must not restart the expired lease.
   const leaseMs = record.state === 'running' ? 0 : record.leaseMs;
   return { kind: 'write', write: { ...revised(record, runId), attempts: 0, leaseMs }, runs: true };
-}
-
-/** A dead letter's reason, and the fingerprints in its evidence. */
-interface RerunLetter {
-  readonly reason: string;
-  /** The fingerprint of its message. */
-  readonly fingerprint?: string | undefined;
-  /** The fingerprint that the dedup record had when the message became a dead letter. */
-  readonly stored?: string | undefined;
-}
-
-/**
- * Decides the redrive or retry of a dead letter, which may name the fingerprint of its message. If
- * another message has an unfinished run, the decision must not make that message a duplicate,
- * because it has not been handled. The exception is the `abandoned` dead letter of that run,
- * because the operator decides on exactly that run.
- */
-export function decideRerun(
-  current: Stored<DedupRecord> | undefined,
-  { reason, fingerprint, stored }: RerunLetter,
-  { runId, as }: { readonly runId: string; readonly as: Redrive },
-): RedriveDecision {
-  if (!fingerprint) return decideResend(current, runId);
-  const isOtherRun =
-    current?.record.state === 'running' && !isSameContent(current.record, { fingerprint });
-  if (isOtherRun && !(reason === 'abandoned' && stored === current.record.fingerprint)) {
-    const record = freeRecordOf(current);
-    if ('kind' in record) return record;
-    if (as === 'keep-old') return { kind: 'settled' };
-    if (reason === 'attempts') return decideResend(current, runId);
-    if (!reopeningOf(record)?.wasDone) return displacing(record, fingerprint, runId);
-  }
-  return decideRedrive(current, { fingerprint, runId, as });
-}
-
-/**
- * Gives the key of a crashed run to an accepted conflict. Copies of the crashed message become
- * conflicts, so they are neither dropped nor repeated without an operator's decision.
- */
-function displacing(record: DedupRecord, fingerprint: string, runId: string): RedriveDecision {
-  const write: DedupRecord = {
-    ...revised(record, runId),
-    state: 'failed',
-    attempts: 0,
-    result: null,
-    fingerprint,
-    // Any value gives the conflict its own idempotency key, and this one matches no message.
-    supersedes: (!isReplaced(record, { fingerprint }) && record.supersedes) || anyContent,
-    formerSupersedes: formerSupersedesWith(record, record.fingerprint),
-  };
-  return { kind: 'write', write, runs: true };
 }
 
 const revised = (record: DedupRecord, runId: string): DedupRecord => ({

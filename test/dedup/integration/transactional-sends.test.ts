@@ -3,8 +3,8 @@ import type { TransactionHandler } from '../../../src/connect/api.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { deadLetter, nack } from '../../../src/shared/core/delivery.ts';
 import { fingerprintOf, hash } from '../../../src/shared/core/message.ts';
+import { recordRerun } from '../../../src/shared/dedup/accepted.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { collected } from '../../support/data/collected.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
@@ -124,14 +124,15 @@ describe('a message that a transactional handler sends', () => {
     expect(await collected(ptk.deadLetters.list())).toMatchObject([{ reason: 'conflict' }]);
     const records = firestoreRecordStore<DedupRecord>(db, system.clock, 'ptk-dedup');
     const id = `billing~${hash('k')}`;
-    const stored = await records.get(id);
-    const decision = decideRedrive(stored, {
+    const content = {
       fingerprint: fingerprintOf(testMessage({ attributes: { 'ptk-key': 'k' }, data: 'refund' })),
-      runId: 'operator',
-      as: 'accept-new',
-    });
-    if (decision.kind !== 'write') throw new Error('nothing is decided');
-    await records.put(id, decision.write, stored?.version ?? 'absent', 60_000);
+    };
+    await recordRerun(
+      { store: records, system, storeTimeoutMs: 60_000 },
+      id,
+      { reason: 'conflict', content },
+      { as: 'accept-new', content },
+    );
     await deliver('refund');
     expect(sent().map(({ text }) => text)).toEqual(['payment', 'payment', 'refund', 'refund']);
     expect(new Set(sent().map(({ attributes }) => attributes['ptk-key'])).size).toBe(4);

@@ -3,8 +3,9 @@ import { createClient } from 'redis';
 import { afterAll, beforeAll, beforeEach, describe, expect, inject, test } from 'vitest';
 import { redisDoneCache } from '../../../src/shared/backends/redis/records.ts';
 import type { RecordStore } from '../../../src/shared/core/ports.ts';
+import { readOwnRecord, recordRerun } from '../../../src/shared/dedup/accepted.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
+import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import { type DoneCache, twoTierRecordStore } from '../../../src/shared/dedup/two-tier.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -66,19 +67,6 @@ async function finish(
   return versionOf(
     await by.put(key, record(runId, 2, { state: 'done', ...changes }), version, keepMs),
   );
-}
-
-/** Applies an operator's redrive of a dead letter, and returns whether the message will run. */
-async function redrive(by: RecordStore<DedupRecord>, fingerprint: string): Promise<boolean> {
-  const current = await by.get(key);
-  const decision = decideRedrive(current, {
-    fingerprint,
-    runId: `operator-${fingerprint}`,
-    as: 'accept-new',
-  });
-  if (decision.kind !== 'write' || !current) return decision.kind === 'publish';
-  expect(await by.put(key, decision.write, current.version, keepMs)).toHaveProperty('version');
-  return decision.runs;
 }
 
 describe('two tiers', () => {
@@ -144,23 +132,28 @@ describe('two tiers', () => {
     expect(asked).toEqual(['running']);
   });
 
-  test('a redrive in only the durable store is not overruled by the fast tier', async () => {
-    await finish(store, 'a');
-    expect(await redrive(truth, 'new')).toBe(true);
-    expect(await claim(store, 'b', { fingerprint: 'new' })).toMatchObject({
-      conflict: { record: { state: 'failed' } },
+  test('a conflict that is accepted in only the durable store finds its record', async () => {
+    const id = dedupIdOf({ consumer: 'billing', key: dedupRecord().key });
+    await claim(store, 'so that the worker knows the time of the fast tier');
+    await store.put(id, record('a', 2, { state: 'done' }), 'absent', keepMs);
+    const [parts, content] = [{ system, storeTimeoutMs: 60_000 }, { fingerprint: 'new' }];
+    const letter = { reason: 'conflict', content };
+    await recordRerun({ ...parts, store: truth }, id, letter, { as: 'accept-new', content });
+    expect(await readOwnRecord({ ...parts, store }, id, content)).toMatchObject({
+      isAccepted: true,
+      current: { record: { state: 'failed', fingerprint: 'new' } },
     });
+    expect((await fast.get(id)).stored?.record).toMatchObject({ state: 'done', fingerprint: 'f' });
   });
 
-  test('a worker’s late write to the fast tier does not undo a redrive', async () => {
+  test('a worker’s late write to the fast tier does not undo a replay', async () => {
     const held = gate();
     const slow = slowWorker(held);
     const version = versionOf(await claim(slow, 'a'));
     const late = slow.put(key, record('a', 2, { state: 'done' }), version, keepMs);
     await expect.poll(() => asked).toContain('done');
-    // The operator redrives a message with different content, and then the original content.
-    expect(await redrive(store, 'new')).toBe(true);
-    expect(await redrive(store, 'f')).toBe(true);
+    const { version: done = 'absent' } = (await store.get(key)) ?? {};
+    await store.put(key, record('replay', 4, { state: 'failed' }), done, keepMs);
     held.open();
     await late;
     expect((await fast.get(key)).stored?.record).toMatchObject({ state: 'failed', rev: 4 });

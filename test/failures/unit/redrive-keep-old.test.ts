@@ -1,6 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { header, rowOf } from '../../../src/cli/redrive/table.ts';
 import { type ErrorCode, ToolkitError } from '../../../src/shared/core/errors.ts';
+import { dataFingerprintOf } from '../../../src/shared/core/message.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { Redrive } from '../../../src/shared/dedup/redrive.ts';
 import type { DeadLetterMessage } from '../../../src/shared/failures/redrive/subscription.ts';
@@ -52,12 +53,19 @@ describe('redrive --as keep-old', () => {
 
 describe('redrive', () => {
   test.each<Redrive>(['accept-new', 'keep-old'])(
-    '--as %s leaves a dead letter whose key is leased',
+    '--as %s leaves a dead letter whose message is running',
     async (as) => {
       const { ask, store, letters, told } = await withConflict();
       const stored = await store.get(recordId);
       if (!stored) throw new Error('nothing is stored');
-      const running: DedupRecord = { ...stored.record, rev: 9, state: 'running', leaseMs: 2_500 };
+      const fingerprint = dataFingerprintOf(keyed('m2', 'new'));
+      const running: DedupRecord = {
+        ...stored.record,
+        fingerprint,
+        rev: 9,
+        state: 'running',
+        leaseMs: 2_500,
+      };
       await store.put(recordId, running, stored.version, 'forever');
       expect(await ask(as)).toEqual({ accepted: 0, kept: 0, left: 1 });
       expect(told).toEqual(['left: busy, a run holds the key for up to 3 s']);
@@ -145,17 +153,16 @@ describe('redrive', () => {
     ]);
   });
 
-  test('reports busy if a run claims the key concurrently', async () => {
+  test('reports busy if its message starts to run concurrently', async () => {
     const { ask, store, told, publisher } = await withConflict();
     let puts = 0;
     const raced: typeof store = {
       get: store.get,
       async put(key, record, expected, keepMs) {
-        const stored = await store.get(key);
-        if (stored && ++puts === 1)
+        if (++puts === 1)
           await store.put(
             key,
-            { ...stored.record, rev: 8, state: 'running', leaseMs: 900 },
+            { ...record, runId: 'other', state: 'running', leaseMs: 900 },
             expected,
             keepMs,
           );

@@ -161,13 +161,13 @@ describe('redrive --as accept-new', () => {
     expect(await deliver(keyed('m3', 'new', { own: '1' }))).toBe('duplicate');
   });
 
-  test('dead-letters the second of two separately accepted messages with one key again', async () => {
+  test('runs each of two accepted messages with one key', async () => {
     const { ask, deliver, ran, deliverPublished, letters } = await withConflict();
     await deliver(keyed('m4', 'newer'));
     for (const id of ['letter-1', 'letter-2'])
       await ask('accept-new', { messageIds: new Set([id]) });
-    expect(await deliverPublished()).toEqual(['processed', 'conflict']);
-    expect([ran, letters.kept().length]).toEqual([['old', 'new'], 1]);
+    expect(await deliverPublished()).toEqual(['processed', 'processed']);
+    expect([ran, letters.kept().length]).toEqual([['old', 'new', 'newer'], 0]);
   });
 
   test('publishes to --topic even if the source topic is unknown', async () => {

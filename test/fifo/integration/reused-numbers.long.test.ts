@@ -40,7 +40,7 @@ describe('a sequence number and key that are reused for other data', () => {
     const { ptk, handled, letters } = await subscribed(options);
     for (const text of ['20', '20', '5000']) await publish(ptk, 1, text, attributes);
     expect([handled, await letters()]).toEqual([['20'], ['v1 conflict']]);
-    await ptk.deadLetters.retry({ subscription: 'accounts' });
+    await ptk.deadLetters.retry({ subscription: 'accounts', reason: 'conflict' });
     await expect.poll(() => handled).toEqual(['20', '5000']);
   });
 

@@ -2,8 +2,8 @@ import { expect, test } from 'vitest';
 import type { TransactionHandler } from '../../../src/connect/api.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { dataFingerprintOf, hash } from '../../../src/shared/core/message.ts';
+import { recordRerun } from '../../../src/shared/dedup/accepted.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
-import { decideRedrive } from '../../../src/shared/dedup/redrive.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 import { numbered } from '../../support/setups/memory-fifo-processes.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
@@ -53,15 +53,14 @@ test('a redriven conflicting message gets a new idempotency key, and its sends a
   await deliver(of(1, 'payment'));
   const records = firestoreRecordStore<DedupRecord>(ptk.firestore, system.clock, 'ptk-dedup');
   const id = `orders~${hash('k')}`;
-  const stored = await records.get(id);
   const refund = of(2, 'refund');
-  const decision = decideRedrive(stored, {
-    fingerprint: dataFingerprintOf(refund),
-    runId: 'operator',
-    as: 'accept-new',
-  });
-  if (decision.kind !== 'write') throw new Error('nothing is decided');
-  await records.put(id, decision.write, stored?.version ?? 'absent', 60_000);
+  const content = { fingerprint: dataFingerprintOf(refund) };
+  await recordRerun(
+    { store: records, system, storeTimeoutMs: 60_000 },
+    id,
+    { reason: 'conflict', content },
+    { as: 'accept-new', content },
+  );
   await deliver(refund);
   expect(sent()).toEqual(['payment', 'refund']);
   expect(keys).toEqual(['k', expect.stringMatching(/^k~[\da-f]{16}$/)]);

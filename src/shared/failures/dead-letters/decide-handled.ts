@@ -18,7 +18,6 @@ import type { Directive, Replay } from '../../fifo/directives/decide.ts';
 import { reopenedForReplay } from '../../fifo/replay/decide.ts';
 import { cancelledRewindOf, candidateOf, mayRewind } from '../../fifo/replay/decide-replay.ts';
 import { rewindOf } from '../../fifo/replay/rewind.ts';
-import { evidenceOf } from '../redrive/parse.ts';
 import { consumesSequence } from '../redrive/reasons.ts';
 import type { DeadLetterRecord } from './store.ts';
 
@@ -42,6 +41,8 @@ export interface LaterRuns {
   /** The latest round in which the key has a dedup record; at least the dead letter's round. */
   readonly round: number;
   readonly run: Stored<DedupRecord> | undefined;
+  /** Whether `run` is the message's own record as an accepted conflict. */
+  readonly isAccepted?: boolean;
 }
 
 /** Whether the consumer has handled the dead letter's own message, and has not failed on it since. */
@@ -63,12 +64,8 @@ export function isRecordedAsHandled({ letter, message, content, run }: LaterRuns
   if (isSameCopy && letter.reason !== 'conflict') return true;
   // After the record has expired, equal content may be a new message.
   if (!content || !isWithinTtl(run)) return false;
-  // A message that an accepted conflict has replaced stays a duplicate, unless its retry replaces that conflict in turn.
-  const mayReplace =
-    letter.reason === 'conflict' ||
-    letter.reason === 'abandoned' ||
-    evidenceOf(letter.reason, letter.detail) !== undefined;
-  const isOfReplaced = !mayReplace && isReplaced(run.record, content);
+  // A replaced message has been handled, unless its run had crashed.
+  const isOfReplaced = letter.reason !== 'abandoned' && isReplaced(run.record, content);
   return isOfReplaced || isSameContent(run.record, content);
 }
 
@@ -95,14 +92,17 @@ function isAheadInReplay({ letter, cursor }: LaterRuns, directive: Directive): b
  * replayed or redriven copy of the message runs, so that the later of the two is a duplicate.
  */
 export function retryRoundOf(
-  { letter, cursor, round, run }: LaterRuns,
+  { letter, cursor, round, run, isAccepted }: LaterRuns,
   effects: Claim['effects'] = 'internal',
 ): number {
   // The external effects of a crashed run must be reconciled, which needs the record of that run.
   if (effects === 'external' && run?.record.state === 'running') return round;
-  // Only that record knows which message the key belongs to, and which message is to replace it.
+  // Only that record knows which message the key belongs to, and which has been accepted beside it.
   const needsRecord =
-    letter.reason === 'conflict' || run?.record.state === 'done' || Boolean(run?.record.supersedes);
+    letter.reason === 'conflict' ||
+    isAccepted ||
+    run?.record.state === 'done' ||
+    Boolean(run?.record.supersedes);
   return needsRecord ? round : Math.max(cursor?.round ?? 0, round);
 }
 

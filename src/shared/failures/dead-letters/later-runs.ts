@@ -1,5 +1,7 @@
 import { keyOrIdOf, type Message } from '../../core/message.ts';
 import { settledGet } from '../../core/records.ts';
+import { readOwnRecord } from '../../dedup/accepted.ts';
+import type { Content } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import { readKeyOf } from '../../dedup/senders.ts';
@@ -32,6 +34,10 @@ export type Keyed = Pick<DeadLetterRecord, 'consumer' | 'key'> & { readonly roun
 export const readRun = (parts: DeadLetterParts, keyed: Keyed) =>
   settledGet({ ...parts, store: parts.records }, dedupIdOf(keyed));
 
+/** Like `readRun`, but an accepted conflict has a record of its own. */
+export const readOwnRun = (parts: DeadLetterParts, keyed: Keyed, content: Content | undefined) =>
+  readOwnRecord({ ...parts, store: parts.records }, dedupIdOf(keyed), content);
+
 /** The key under the consumer's current rules, which a deployment may have corrected. */
 export function readCurrentKey(
   parts: DeadLetterParts,
@@ -53,7 +59,11 @@ export async function readLaterRuns(
   const known = { letter, message, key, cursor, content: validWorkOf(message, parts.rules ?? {}) };
   // Protection: a retry finds the run of a later replay.
   for (let round = Math.max(cursor?.round ?? 0, letter.round); ; round--) {
-    const run = await readRun(parts, { consumer, key, round });
-    if (run || round <= letter.round) return { ...known, round, run };
+    const { current: run, isAccepted } = await readOwnRun(
+      parts,
+      { consumer, key, round },
+      known.content,
+    );
+    if (run || round <= letter.round) return { ...known, round, run, isAccepted };
   }
 }

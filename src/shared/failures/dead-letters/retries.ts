@@ -13,18 +13,13 @@ import {
 import type { Lease } from '../../core/lease.ts';
 import { attribute, type Message, traceIdOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
-import {
-  isReadable,
-  refuseUnreadable,
-  settledGet,
-  settledPut,
-  versionOrAbsent,
-} from '../../core/records.ts';
+import { isReadable, refuseUnreadable, settledGet, settledPut } from '../../core/records.ts';
 import { isFailure } from '../../core/retry-policy.ts';
 import { waitFor } from '../../core/wait.ts';
+import { recordRerun } from '../../dedup/accepted.ts';
 import { type Claim, type DedupRecord, isWithinTtl, leaseLeftMs } from '../../dedup/decide.ts';
 import { markingGivenUp } from '../../dedup/given-up.ts';
-import { decideRerun } from '../../dedup/redrive.ts';
+import { validWorkOf } from '../../dedup/identity.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
 import type { BodyMemory } from '../../execution/body-memory.ts';
 import { phaseOfRun } from '../../execution/decide.ts';
@@ -44,7 +39,7 @@ import { asOriginal } from './copies.ts';
 import { afterRetry, decideStart, dueBehind, queueNameOf, withoutRetryLease } from './decide.ts';
 import { isDueInReplay, isHandledMeanwhile, retryRoundOf } from './decide-handled.ts';
 import { giveUpEarlierRounds } from './earlier-rounds.ts';
-import { readLaterRuns, readRun } from './later-runs.ts';
+import { readLaterRuns, readOwnRun } from './later-runs.ts';
 import { extendBody, loadMessage } from './messages.ts';
 import type { DeadLetterParts } from './parts.ts';
 import { runsOf } from './record.ts';
@@ -119,7 +114,7 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
     // The dedup record of the last start can only be marked as given up after its lease has ended.
-    const lastRun = record.state === 'dead' ? await readRun(parts, record) : undefined;
+    const lastRun = record.state === 'dead' ? (await ownRunOf(parts, record)).current : undefined;
     const heldMs = lastRun ? leaseLeftMs(lastRun) : 0;
     if (heldMs > 0) return setDue(parts, id, current, Math.ceil(current.nowMs + heldMs));
     const { version } = current;
@@ -137,10 +132,24 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
   return false;
 }
 
+/** The dedup record of a dead letter's message. */
+async function ownRunOf(parts: DeadLetterRetryParts, record: DeadLetterRecord) {
+  const loaded = record.message && (await loadMessage(parts.payloads, record.message));
+  const content = loaded ? contentOf(parts, asOriginal(record, loaded.message)) : undefined;
+  return readOwnRun(parts, record, content);
+}
+
+const contentOf = ({ rules = {} }: DeadLetterRetryParts, message: Message) =>
+  validWorkOf(message, rules);
+
 /** Writes a dead letter. If it is dead again, its dedup record is marked as given up. */
 const markingIfDead = <T>(parts: RunParts, record: DeadLetterRecord, write: () => Promise<T>) =>
   record.state === 'dead'
-    ? markingGivenUp({ ...parts, store: parts.records }, async () => dedupIdOf(record), write)
+    ? markingGivenUp(
+        { ...parts, store: parts.records },
+        async () => (await ownRunOf(parts, record)).id,
+        write,
+      )
     : write();
 
 /** Keeps the body for as long as its record. @returns how long that is */
@@ -262,16 +271,20 @@ async function runMessage(
     );
   // A reset would hide a crash from the attempt limit and from the isolation of suspects.
   if (record.starts > 1) {
-    const last = await readRun(parts, record);
+    const last = (await readOwnRun(parts, record, contentOf(parts, message))).current;
     if (last?.record.state === 'running' && !last.record.givenUp) return handle();
   }
   // Protection: a retried dead letter gets a new attempt.
   const attempt = async (key = record.key) =>
-    (await freeKey(parts, { ...record, key })) ?? handle();
+    (await freeKey(parts, { ...record, key }, message)) ?? handle();
   const verdict = await attempt();
   // A stream stores a dead letter before it commits the last attempt, so that commit may land after
   // the reset. An imported dead letter lacks the key that its consumer derives.
-  return verdict.kind === 'deadLetter' && isExhausted(verdict) ? attempt(verdict.key) : verdict;
+  // Another message may have taken the key of a conflict, which was free a moment ago.
+  const isRefused =
+    verdict.kind === 'deadLetter' &&
+    (isExhausted(verdict) || (record.reason === 'conflict' && isConflictOfKey(verdict)));
+  return isRefused ? attempt(verdict.key) : verdict;
 }
 
 /**
@@ -281,31 +294,30 @@ async function runMessage(
 const isExhausted = (verdict: DeadLetter): boolean =>
   verdict.reason === 'attempts' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
 
+const isConflictOfKey = (verdict: DeadLetter): boolean =>
+  verdict.reason === 'conflict' && evidenceOf(verdict.reason, verdict.detail) !== undefined;
+
 /** Its attempts were reset when its retry began, and must keep counting its crashes. */
 const isPostponedSuspect = (record: DedupRecord): boolean =>
   record.state === 'failed' && !record.givenUp && phaseOfRun(record) === 'suspect';
 
 /**
- * Resets the attempts of the message's key; after a conflict, lets it run in place of what is done.
+ * Resets the attempts of the message, and gives a conflict a record of its own.
  * @returns why it cannot run now, if so
  */
 async function freeKey(
   parts: DeadLetterRetryParts,
   record: DeadLetterRecord,
+  message: Message,
 ): Promise<Verdict | undefined> {
-  const keyParts = { ...parts, store: parts.records };
-  const id = dedupIdOf(record);
   const { reason, detail } = record;
-  const letter = { reason, ...evidenceOf(reason, detail) };
-  for (let current = await settledGet(keyParts, id); ;) {
-    if (current && isPostponedSuspect(current.record)) return undefined;
-    const runId = parts.system.randomId();
-    const decision = decideRerun(current, letter, { runId, as: 'accept-new' });
-    if (decision.kind === 'busy') return nack('inProgress', decision.retryAfterMs);
-    if (decision.kind !== 'write') return undefined;
-    const { write } = decision;
-    const put = await settledPut(keyParts, id, write, versionOrAbsent(current), write.ttlMs);
-    if (put.kind === 'applied') return undefined;
-    ({ current } = put);
-  }
+  const [content, evidence] = [contentOf(parts, message), evidenceOf(reason, detail)];
+  const isAboutKey = evidence !== undefined || reason === 'conflict';
+  const decision = await recordRerun(
+    { ...parts, store: parts.records },
+    dedupIdOf(record),
+    { reason, content: isAboutKey ? content : undefined, stored: evidence?.stored },
+    { as: 'accept-new', content, keeps: isPostponedSuspect },
+  );
+  return decision.kind === 'busy' ? nack('inProgress', decision.retryAfterMs) : undefined;
 }

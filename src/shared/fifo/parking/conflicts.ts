@@ -1,6 +1,7 @@
 import { type DeadLetter, deadLetter } from '../../core/delivery.ts';
 import { hash, type Message, streamSourceOf } from '../../core/message.ts';
 import { refuseUnreadable, settledGet } from '../../core/records.ts';
+import { readOwnRecord } from '../../dedup/accepted.ts';
 import { isSameContent } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { dedupIdOf, type KeyedWork } from '../../dedup/run.ts';
@@ -44,7 +45,8 @@ async function readRecord(layer: FifoLayer, { round }: Cursor, message: Message,
   if (!store) return { key: work.key, record: undefined };
   const records = { ...layer, store };
   const key = await readKeyOf(records, rules.consumer, message, work.key);
-  const record = (await settledGet(records, dedupIdOf({ ...rules, key, round })))?.record;
+  const own = await readOwnRecord(records, dedupIdOf({ ...rules, key, round }), work);
+  const record = own.current?.record;
   if (record) refuseUnreadable(record, 'the dedup record');
   return { key, record };
 }

@@ -1,7 +1,8 @@
 import { BoundedCache } from '../../core/bounded-cache.ts';
 import { textOf, unlessUnreadable } from '../../core/errors.ts';
 import type { Message } from '../../core/message.ts';
-import { settledGet, settledPut } from '../../core/records.ts';
+import { settledPut } from '../../core/records.ts';
+import { readOwnRecord } from '../../dedup/accepted.ts';
 import { decideExtension } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { recordIdsOf } from '../../dedup/senders.ts';
@@ -37,12 +38,14 @@ export function createDuplicateCheck(layer: FifoLayer) {
   );
 
   const extend = async (message: Message, round: number | undefined) => {
-    const key = validWorkOf(message, dedup.rules)?.key;
-    if (!records || key === undefined) return;
-    for (const id of recordIdsOf(dedup.rules.consumer, message, key, round)) {
-      const current = await settledGet(records, id);
-      const write = current && decideExtension(current);
-      if (write) await settledPut(records, id, write, current.version, write.ttlMs);
+    const work = validWorkOf(message, dedup.rules);
+    if (!records || !work) return;
+    for (const idOfKey of recordIdsOf(dedup.rules.consumer, message, work.key, round)) {
+      const own = await readOwnRecord(records, idOfKey, work);
+      for (const [id, current] of new Map([[idOfKey, own.ofKey] as const, [own.id, own.current]])) {
+        const write = current && decideExtension(current);
+        if (write) await settledPut(records, id, write, current.version, write.ttlMs);
+      }
     }
   };
 

@@ -1,5 +1,6 @@
 import type { Message } from '../../core/message.ts';
-import { type StoreParts, settledGet, settledPut } from '../../core/records.ts';
+import { type StoreParts, settledPut } from '../../core/records.ts';
+import { readOwnRecord } from '../../dedup/accepted.ts';
 import { type DedupRecord, reopeningOf } from '../../dedup/decide.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import type { KeyLayer } from '../../dedup/key-layer.ts';
@@ -24,11 +25,12 @@ export async function reopenKey(
   const work = isIncluded && validWorkOf(message, rules);
   if (!work) return false;
   const { consumer } = rules;
-  const id = dedupIdOf({ consumer, key: await readKeyOf(records, consumer, message, work.key) });
-  for (let current = await settledGet(records, id); current;) {
+  const key = await readKeyOf(records, consumer, message, work.key);
+  const own = await readOwnRecord(records, dedupIdOf({ consumer, key }), work);
+  for (let { current } = own; current;) {
     const write = reopenedForReplay(current, work, replay, records.system.randomId());
     if (!write) return reopeningOf(current.record)?.atMs === replay.atMs;
-    const put = await settledPut(records, id, write, current.version, write.ttlMs);
+    const put = await settledPut(records, own.id, write, current.version, write.ttlMs);
     if (put.kind === 'applied') return true;
     ({ current } = put);
   }

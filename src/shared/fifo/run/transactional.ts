@@ -11,6 +11,7 @@ import { type Options, readOptions } from '../../core/options.ts';
 import type { RecordStore } from '../../core/ports.ts';
 import { settledPut, versionOrAbsent } from '../../core/records.ts';
 import { withTimeout } from '../../core/time.ts';
+import { ownRecordOf } from '../../dedup/accepted.ts';
 import {
   type DedupRecord,
   decideClaim,
@@ -117,7 +118,7 @@ export function createTransactionalFifo<Transaction>(
         context.round,
       ),
     };
-    const { documentId, claim } = delivery;
+    const { claim } = delivery;
     const refuse = async (refusal: Refusal) =>
       outcomeOf(
         await verdictOfRefusal(
@@ -131,11 +132,18 @@ export function createTransactionalFifo<Transaction>(
       const key = next && validWorkOf(next, parts)?.key;
       return key === undefined ? [] : dedupIdOf({ consumer, key, round: context.round });
     };
-    const marker = await timed(
-      step.marker(documentId, () =>
+    const ofKey = await timed(
+      step.marker(delivery.documentId, () =>
         Array.from({ length: prefetch }, (_, n) => idAt(position.seq + 1 + n)).flat(),
       ),
     );
+    const own = await ownRecordOf(
+      (id) => timed(step.marker(id)),
+      delivery.documentId,
+      ofKey,
+      claim,
+    );
+    const { id: documentId, current: marker } = own;
     // Protection: a finished key does not run again in a stream's transaction.
     const decision = decideClaimInStream(marker, claim, (context.attempt ?? 1) - 1);
     if (decision.kind === 'unreadable') throw unreadableRecord(documentId, decision.found);
@@ -144,7 +152,7 @@ export function createTransactionalFifo<Transaction>(
       return refuse(decision);
 
     const claimed = decision.kind === 'run' ? decision.write : undefined;
-    const idempotencyKey = claimed ? effectKeyOf(claimed) : shadowKeyOf(claim);
+    const idempotencyKey = claimed ? effectKeyOf(claimed, own.isAccepted) : shadowKeyOf(claim);
     stepRun.job = {
       message,
       key: claim.key,

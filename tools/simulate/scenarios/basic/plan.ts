@@ -334,7 +334,7 @@ function eventsOf(seed: number): Events {
   if (percent < 50) return withSharedTransactions(plan);
   if (percent < 53) return withUnansweredWrites(plan);
   if (percent < 55) return withLostResponses(plan);
-  if (percent < 56) return withRewoundStream(plan);
+  if (percent < 56) return withReplayedRedrives(plan);
   return plan;
 }
 
@@ -422,14 +422,16 @@ const withSharedTransactions = (plan: Events): Events => ({
 });
 
 /**
- * An operator moves the cursor back without a replay, and seeks the subscription. Only the dedup
- * records then keep the stream's transactions from running finished messages again.
+ * A replay delivers each redriven message under two sequence numbers. Only the dedup records then
+ * keep the stream's transactions from running it twice.
  */
-const withRewoundStream = (plan: Events): Events => ({
+const withReplayedRedrives = (plan: Events): Events => ({
   ...plan,
-  setup: { ...plan.setup, transaction: true },
+  setup: { ...plan.setup, transaction: true, onPoison: 'deadLetter', maxAttempts: 2 },
   messages: inOneStream(plan),
-  commands: [{ kind: 'reset', stream: 's0', atMs: plan.troubledMs, numbers: -3, force: false }],
+  handler: { ...plan.handler, fails: 0.8 },
+  redrivesAtMs: [0],
+  commands: [{ kind: 'replay', stream: 's0', atMs: plan.troubledMs, numbers: 100, force: false }],
 });
 
 /** Many writes get no answer, and nothing else goes wrong that would excuse a lost attempt. */
