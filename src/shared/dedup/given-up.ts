@@ -1,8 +1,9 @@
 import { logFailure } from '../core/log-failure.ts';
 import type { Log } from '../core/ports.ts';
-import { type StoreParts, settledGet } from '../core/records.ts';
+import type { StoreParts } from '../core/records.ts';
 import { withTimeout } from '../core/time.ts';
-import type { DedupRecord } from './decide.ts';
+import { readOwnRecord } from './accepted.ts';
+import type { Content, DedupRecord } from './decide.ts';
 import { dedupOptions } from './options.ts';
 import { markedGivenUp } from './retrying.ts';
 
@@ -15,11 +16,11 @@ const markTimeoutMs = dedupOptions.storeTimeoutMs.default;
  * Stores a dead letter, and then marks the dedup record of its message as given up. The record is
  * read first, so a retry that runs in between keeps its own state. A mark that cannot be written is
  * only logged.
- * @param idOf finds the id of the dedup record
+ * @param find finds the id of the key's record, and the content of the message
  */
 export async function markingGivenUp<T>(
   given: Omit<StoreParts<DedupRecord>, 'storeTimeoutMs'> & { readonly log: Log },
-  idOf: () => Promise<string>,
+  find: () => Promise<{ readonly id: string; readonly content: Content | undefined }>,
   storeDeadLetter: () => Promise<T>,
 ): Promise<T> {
   const { store, system, log } = given;
@@ -32,8 +33,12 @@ export async function markingGivenUp<T>(
       ),
     );
   const read = async () => {
-    const id = await idOf();
-    const current = await settledGet({ ...given, storeTimeoutMs: markTimeoutMs }, id);
+    const { id: ofKey, content } = await find();
+    const { id, current } = await readOwnRecord(
+      { ...given, storeTimeoutMs: markTimeoutMs },
+      ofKey,
+      content,
+    );
     return current && { id, current };
   };
   const found = await bounded(read());

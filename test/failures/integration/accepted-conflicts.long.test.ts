@@ -101,6 +101,15 @@ describe.each([{}, { transaction: true }])('an accepted conflict with %j', (opti
   });
 });
 
+test('a redriven conflict that fails is given up in its own record', async () => {
+  const { ptk, failing, wait, letters } = await afterConflict();
+  failing.add('second');
+  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
+  await wait();
+  const own = (await storedIn(ptk, 'dedup').records()).find(({ id }) => id !== idOfKey);
+  expect([own?.givenUp, await letters()]).toEqual([true, ['k attempts second']]);
+});
+
 test('a replay runs an accepted conflict and the first message of its key, once each', async () => {
   const from = time.nowMs();
   const { ptk, texts, wait, retry, letters } = await afterConflict();

@@ -114,7 +114,10 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
     const ahead = await order.ahead(id, record);
     if (ahead) return setDue(parts, id, current, dueBehind(ahead, current.nowMs));
     // The dedup record of the last start can only be marked as given up after its lease has ended.
-    const lastRun = record.state === 'dead' ? (await ownRunOf(parts, record)).current : undefined;
+    const lastRun =
+      record.state === 'dead'
+        ? (await readOwnRun(parts, record, await loadContent(parts, record))).current
+        : undefined;
     const heldMs = lastRun ? leaseLeftMs(lastRun) : 0;
     if (heldMs > 0) return setDue(parts, id, current, Math.ceil(current.nowMs + heldMs));
     const { version } = current;
@@ -132,11 +135,9 @@ async function claim(parts: RunParts, id: string): Promise<Claimed> {
   return false;
 }
 
-/** The dedup record of a dead letter's message. */
-async function ownRunOf(parts: DeadLetterRetryParts, record: DeadLetterRecord) {
+async function loadContent(parts: DeadLetterRetryParts, record: DeadLetterRecord) {
   const loaded = record.message && (await loadMessage(parts.payloads, record.message));
-  const content = loaded ? contentOf(parts, asOriginal(record, loaded.message)) : undefined;
-  return readOwnRun(parts, record, content);
+  return loaded ? contentOf(parts, asOriginal(record, loaded.message)) : undefined;
 }
 
 const contentOf = ({ rules = {} }: DeadLetterRetryParts, message: Message) =>
@@ -147,7 +148,7 @@ const markingIfDead = <T>(parts: RunParts, record: DeadLetterRecord, write: () =
   record.state === 'dead'
     ? markingGivenUp(
         { ...parts, store: parts.records },
-        async () => (await ownRunOf(parts, record)).id,
+        async () => ({ id: dedupIdOf(record), content: await loadContent(parts, record) }),
         write,
       )
     : write();
