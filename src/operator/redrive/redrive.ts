@@ -2,15 +2,16 @@ import { errorCodeOf, rethrowUnless, textOf } from '../../shared/core/errors.ts'
 import { memoized } from '../../shared/core/lazy.ts';
 import {
   attribute,
+  dataFingerprintOf,
   type FirstPublication,
   fullTopicName,
   type OutgoingMessage,
 } from '../../shared/core/message.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, System } from '../../shared/core/ports.ts';
-import { settledGet, settledPut, versionOrAbsent } from '../../shared/core/records.ts';
+import { recordRerun } from '../../shared/dedup/accepted.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { createIdempotent } from '../../shared/dedup/idempotent.ts';
-import { decideRerun, type Redrive } from '../../shared/dedup/redrive.ts';
+import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import {
   type DeadLetterInfo,
@@ -385,31 +386,25 @@ async function recordDecision(
 
 async function writeDecision(
   { store, system, as, dryRun }: AcceptParts,
-  { reason, evidence }: DeadLetterInfo,
+  { reason, evidence, deadLetter }: DeadLetterInfo,
   documentId: string,
 ): Promise<RedriveOutcome> {
-  const parts = { store, system, storeTimeoutMs };
-  for (;;) {
-    const current = await settledGet(parts, documentId);
-    const runId = system.randomId();
-    const decision = decideRerun(current, { reason, ...evidence }, { runId, as });
-    switch (decision.kind) {
-      case 'publish':
-        return { kind: 'run' };
-      case 'settled':
-        return decision;
-      case 'busy':
-        return left(
-          `busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`,
-        );
-      case 'unreadable':
-        return left(`its dedup record is unreadable: ${decision.found}`);
-    }
-    const verdict: RedriveOutcome = { kind: decision.runs ? 'run' : 'settled' };
-    if (dryRun) return verdict;
-    const { write } = decision;
-    const expected = versionOrAbsent(current);
-    const put = await settledPut(parts, documentId, write, expected, write.ttlMs);
-    if (put.kind === 'applied') return verdict;
+  const decision = await recordRerun(
+    { store, system, storeTimeoutMs },
+    documentId,
+    { reason, content: evidence, stored: evidence?.stored },
+    { as, dryRun, content: { fingerprint: dataFingerprintOf(deadLetter.message) } },
+  );
+  switch (decision.kind) {
+    case 'publish':
+      return { kind: 'run' };
+    case 'settled':
+      return decision;
+    case 'busy':
+      return left(
+        `busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`,
+      );
+    case 'unreadable':
+      return left(`its dedup record is unreadable: ${decision.found}`);
   }
 }

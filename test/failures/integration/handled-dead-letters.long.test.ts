@@ -19,7 +19,7 @@ test('a replay that does not cover the message leaves its dead letter', async ()
 });
 
 test('a conflict stays open when a replay handles its key', async () => {
-  const { ptk, handled, wait, replay, retry, open } = await afterIncident({});
+  const { ptk, handled, wait, replay, open } = await afterIncident({});
   await ptk.pubsub
     .topic('events')
     .publishMessage({ data: Buffer.from('other'), attributes: { 'ptk-key': 'a' } });
@@ -27,7 +27,9 @@ test('a conflict stays open when a replay handles its key', async () => {
   await replay();
   await wait(15 * minute);
   expect([handled.toSorted(), await open()]).toEqual([['a', 'b', 'c'], 1]);
-  expect([await retry(), handled.at(-1), await open()]).toEqual([1, 'other', 0]);
+  await ptk.deadLetters.retry({ reason: 'conflict' });
+  await wait(1_000);
+  expect([handled.at(-1), await open()]).toEqual(['other', 0]);
 });
 
 test('the end of a replay closes a dead letter whose worker died after the run', async () => {

@@ -9,7 +9,6 @@ import {
   type LetterChange,
   mayBeRemoved,
   type Outcome,
-  replacementsOf,
   type Standing,
   sharingKey,
 } from './outcome.ts';
@@ -62,10 +61,6 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
 const attemptsSince = ({ attempts }: Outcome, id: string, fromMs: number) =>
   about(attempts, id).filter(({ beganAtMs }) => beganAtMs >= fromMs);
 
-/** A replay leaves out "a message that a retried dead letter has replaced" (docs/recover-from-a-bad-deployment.md). */
-const mayBeReplaced = (outcome: Outcome, id: string): boolean =>
-  replacementsOf(outcome, id).length > 0;
-
 /** Whether another command has affected a message, and may have done so after this command. */
 const isOverruled = (
   outcome: Outcome,
@@ -95,16 +90,6 @@ const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string):
         ({ atMs, seq }) => seq > 0 && atMs > beganAtMs && atMs < command.beganAtMs,
       ) &&
       attemptsSince(outcome, id, beganAtMs).length > 0,
-  );
-
-/** An accepted `conflict` opens its key for "the first message of that key to arrive" (docs/reference/failures.md). */
-const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: number): boolean =>
-  sharingKey(outcome, id).some(
-    (other) =>
-      other !== id &&
-      attemptsSince(outcome, other, command.beganAtMs - outcome.plan.setup.leaseMs).some(
-        ({ beganAtMs }) => beganAtMs <= untilMs,
-      ),
   );
 
 /** While a command is slow, another command may hold the dead letter and then leave it as it was. */
@@ -158,7 +143,9 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
-  if (death?.reason === 'conflict' && isOvertaken(outcome, command, id, untilMs)) return false;
+  // A worker of the previous release does not find the record of an accepted conflict (docs/internals/formats.md).
+  if (death?.reason === 'conflict' && command.kind === 'redrive' && outcome.plan.release)
+    return false;
   const isSameLetter = death && death.letterId === changes[released]?.letterId;
   if (isSameLetter && runsDespiteLateWrite(outcome, command, id)) return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
@@ -233,7 +220,7 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
   if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
-  if (attemptsSince(outcome, id, settledMs).length > 0 || mayBeReplaced(outcome, id)) return false;
+  if (attemptsSince(outcome, id, settledMs).length > 0) return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
   if (about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs)) return false;
   // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).

@@ -2,14 +2,7 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { effectiveMs, wasCutOff } from '../outage/guarantees.ts';
-import {
-  about,
-  acceptedConflicts,
-  type Commit,
-  covers,
-  type Outcome,
-  type Replay,
-} from './outcome.ts';
+import { about, type Commit, covers, type Outcome, type Replay } from './outcome.ts';
 import type { Item } from './plan.ts';
 
 /**
@@ -30,16 +23,6 @@ const replayPermits = (outcome: Outcome, item: Item): Permit[] =>
     .filter((replay) => covers(outcome, replay, item))
     .map((replay) => ({ fromMs: replay.atMs, untilMs: knownAtMs(replay) }));
 
-/**
- * "A `conflict` runs in addition to the message that was handled under its key"
- * (docs/retries-and-dead-letters.md).
- */
-const conflictPermits = (outcome: Outcome, { id }: Item): Permit[] =>
-  acceptedConflicts(outcome, id).map(({ atMs }) => ({
-    fromMs: atMs,
-    untilMs: Number.POSITIVE_INFINITY,
-  }));
-
 /** Without a transaction, "a kill between the effect and its record repeats the effect" (docs/guarantees.md). */
 const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
   !plan.setup.transaction && !isCalm(plan) && mayRepeat(commit, plan);
@@ -51,7 +34,7 @@ const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
 export const commitsOncePerReplay = (outcome: Outcome): Checked =>
   each(outcome.plan.items, (item) => {
     const commits = about(outcome.effects, item.id).toSorted((a, b) => a.beganAtMs - b.beganAtMs);
-    const permits = [...replayPermits(outcome, item), ...conflictPermits(outcome, item)];
+    const permits = replayPermits(outcome, item);
     for (const [before, after] of pairsOf(commits)) {
       if (mayBeRepeated(outcome, before)) continue;
       // A worker that cannot read the database keeps its last copy of the directives (protocol.md 11.1).

@@ -1,7 +1,6 @@
 import type { StreamReport } from '../../../../src/operator/diagnosis/read-stream.ts';
 import type { Diagnosis, OutOfOrder } from '../../../../src/shared/core/diagnosis.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
-import { pairsOf } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { CommandEnd } from '../outage/terminal.ts';
 import type { CommandKind, Item, Plan } from './plan.ts';
@@ -151,38 +150,10 @@ export function lettersAt({ letters }: Seen, atMs: number): LetterChange[] {
   return [...new Map(changes.map((change) => [change.letterId, change])).values()];
 }
 
-/** The retries and redrives of a message while its dead letter was a `conflict`. */
-export const acceptedConflicts = ({ letters }: Seen, id: string): LetterChange[] =>
-  [...Map.groupBy(about(letters, id), ({ letterId }) => letterId).values()]
-    .flatMap(pairsOf)
-    .filter(([{ state, reason }]) => state === 'dead' && reason === 'conflict')
-    .flatMap(([, change]) => (['retrying', 'held'].includes(change.state) ? change : []));
-
 /** A message, and the conflicting messages with the same key. */
 export function sharingKey({ plan: { items } }: Outcome, id: string): string[] {
   const { key } = items.find((item) => item.id === id) ?? {};
   return items.flatMap((item) => (item.key === key ? item.id : []));
-}
-
-/**
- * The other messages of a key that have replaced a message by an instant: an operator's retry or
- * redrive of their dead letter was in effect after the message first ran.
- */
-export function replacementsOf(
-  outcome: Outcome,
-  id: string,
-  byMs = Number.POSITIVE_INFINITY,
-): string[] {
-  const [firstRun] = about(outcome.runs, id);
-  if (!firstRun) return [];
-  const isReplacing = (change: LetterChange, index: number, changes: LetterChange[]) => {
-    if (!['retrying', 'held'].includes(change.state) || change.atMs > byMs) return false;
-    const next = changes.slice(index + 1).find(({ letterId }) => letterId === change.letterId);
-    return !next || next.atMs >= firstRun.beganAtMs;
-  };
-  return sharingKey(outcome, id).filter(
-    (other) => other !== id && about(outcome.letters, other).some(isReplacing),
-  );
 }
 
 export const covers = ({ published }: Outcome, { of }: Replay, { id, stream }: Item): boolean =>
