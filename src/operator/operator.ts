@@ -255,7 +255,7 @@ export interface Operator {
      * @returns how many it has pulled, whether selected or not
      */
     scan(selection: RedriveSelection, visit: (info: DeadLetterInfo) => void): Promise<number>;
-    /** Publishes the selected dead letters again, or drops them. */
+    /** Runs the selected dead letters again, or drops them. */
     redrive(request: RedriveRequest): Promise<RedriveCounts>;
     /** Checks that a subscription's dead letters may move into the database. */
     prepareImport(subscription: string, waitMs?: number): Promise<RunImport>;

@@ -73,7 +73,7 @@ export async function runRedrive(
     };
     if (as)
       await confirm(invocation, async () => {
-        const effect = `This would ${as === 'keep-old' ? 'discard' : 'publish again'}`;
+        const effect = `This would ${as === 'keep-old' ? 'discard' : topic === undefined ? 'retry' : 'publish again'}`;
         if (invocation.flags.force || !setup || warningOfHiding(setup) !== undefined)
           return [
             `${effect} the selected dead letters of ${name}. They were not counted, because a read may delay them or use a delivery attempt.`,
@@ -104,7 +104,9 @@ export async function runRedrive(
           dryRun,
           consumer,
           keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined,
-          deadLetterTopic,
+          deadLetterTopic: setup?.topic,
+          isOnlyPulled: setup?.isFiltered,
+          reasons: choice.reasons,
           namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
           report(info, outcome) {
             if (isSentAgain(outcome)) noteOrder(info);

@@ -18,7 +18,7 @@ import type { Action, View } from '../view/view.ts';
 import { reasonBadge, withCheckedOperator } from './letters-parts.ts';
 
 /**
- * Previews and redrives dead letters directly on their subscription, without an import. This serves
+ * Previews and redrives dead letters directly on their subscription. This serves
  * read-only viewers, and deployments that keep their keys only in Redis.
  */
 
@@ -89,7 +89,7 @@ export const fetchLetters: Action = async (view, form) => {
   );
   const text = html`
 <h1>${plural(found.length, 'letter')} fetched from ${named(subscription)}</h1>
-<p class="hint">This is one batch, so more may be waiting. Every dead letter was returned to the subscription. Copies of dead letters that were retried or discarded are left out.</p>
+<p class="hint">This is one batch, so more may be waiting. Every dead letter was returned to the subscription. Copies of dead letters that were retried or discarded are left out. A message that is sent again runs as a retry in its own subscription. With another topic, or if no worker can run a stored retry, it is published, and every subscription of the topic receives it.</p>
 ${warning && html`<p class="notice">${warning}.</p>`}
 ${[...groups.values()].sort((a, b) => b.length - a.length).map((group) => groupOf(view, subscription, group))}`;
   return { kind: 'done', isPage: true, text, about: { subscription, letters: found.length } };
@@ -142,7 +142,7 @@ export const redriveLetters =
     ];
     const about = { subscription, as, letters: ids.length };
     if (ids.length === 0) return { kind: 'refused', text: 'No dead letter is selected.', about };
-    await view.operator.deadLetterTopics.checkReadable(subscription);
+    const setup = await view.operator.deadLetterTopics.checkReadable(subscription);
     const { settings, system } = view;
     const owner = consumer || settings.CONSUMER;
     const outcomes: (readonly [DeadLetterInfo, string])[] = [];
@@ -162,6 +162,8 @@ export const redriveLetters =
         as,
         topic: topic || undefined,
         dryRun,
+        deadLetterTopic: setup?.topic,
+        isOnlyPulled: true,
         consumer: owner,
         keyOf: owner ? keyOfSetting(settings.DEDUP_KEY) : undefined,
         report: (found, outcome) => outcomes.push([found, outcome]),

@@ -56,11 +56,13 @@ export function createRunSearch(
     const isDone =
       runs.run?.record.state === 'done' && isWithinTtl(runs.run) && runs.round === currentRound;
     const deduplicates = !runsDuplicates(await registered(), consumer);
+    const isDuplicate = deduplicates && isHandledMeanwhile(runs);
     return {
+      isDuplicate,
       // The message runs in the stream's current round, unless it gets no new sequence number.
       recordIds: [dedupIdOf({ consumer, key, round: currentRound }), ...recordIds],
       // In the first round, the consumer recognizes the duplicate itself.
-      isHandled: deduplicates && currentRound > 0 && isHandledMeanwhile(runs),
+      isHandled: isDuplicate && currentRound > 0,
       isConflict: deduplicates && isDone && !isRecordedAsHandled(runs),
       // A cursor that has expired waits for no sequence number.
       isPassed: !cursor || (epoch === cursor.epoch ? seq <= cursor.last : epoch < cursor.epoch),

@@ -107,12 +107,7 @@ async function importOne(
     (await findRecord(parts, info.deadLetter)) ??
     (mayBeCopy ? await findUnmarked(parts, info) : undefined);
   if (!found) {
-    const id = importIdOf(info.deadLetter);
-    const open = await recordOf(parts, request, id, info);
-    const isHandled =
-      !request.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
-    const record = isHandled || (await isErased(open)) ? closed(open) : open;
-    const put = await settledPut(parts, id, record, 'absent', record.keepMs);
+    const { record, put } = await storeImported(parts, request, info, isErased);
     if (put.kind !== 'applied') return put.current ? 'known' : 'left';
     return record.state === 'dead' ? 'imported' : 'known';
   }
@@ -125,22 +120,55 @@ async function importOne(
     : 'left';
 }
 
+type RecordRules = Pick<ImportRequest, 'topic' | 'keepMs' | 'consumerOf' | 'runsDuplicates'>;
+
+/** Creates the record of a dead letter from a topic: closed if its message is handled or erased. */
+export async function storeImported(
+  parts: DeadLetterParts,
+  rules: RecordRules,
+  info: DeadLetterInfo,
+  isErased: IsErased,
+) {
+  const id = importIdOf(info.deadLetter);
+  const open = await recordOf(parts, rules, id, info);
+  const isHandled =
+    !rules.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
+  const record = isHandled || (await isErased(open)) ? closed(open) : open;
+  return { record, put: await settledPut(parts, id, record, 'absent', record.keepMs) };
+}
+
 /** No subscription has a longer name. */
 const longestName = 255;
 
+/** The fields of an imported record that say whose dead letter it is, and why. */
+export const originOf = (
+  { source, reason, detail, evidence, sequenceRef }: DeadLetterInfo,
+  consumerOf: ImportRequest['consumerOf'],
+) => ({
+  consumer: evidence?.consumer ?? consumerOf(source),
+  subscription: isSubscription(source)
+    ? shortName(source).slice(0, longestName).toWellFormed()
+    : '',
+  stream: sequenceRef?.stream ?? '',
+  reason,
+  detail: storedDetail(detail),
+  imported: true,
+});
+
 async function recordOf(
   parts: DeadLetterParts,
-  request: ImportRequest,
+  request: RecordRules,
   id: string,
   info: DeadLetterInfo,
 ): Promise<DeadLetterRecord> {
   const { topic, keepMs } = request;
-  const { deadLetter, source, reason, evidence, sequenceRef } = info;
-  const { stream = '', epoch = 0, sequence: seq = 0 } = sequenceRef ?? {};
+  const { deadLetter, source, evidence, sequenceRef } = info;
+  const origin = originOf(info, request.consumerOf);
+  const { epoch = 0, sequence: seq = 0 } = sequenceRef ?? {};
   const nowMs = parts.system.clock.nowMs();
   const deadAtMs = deadLetter.publishTimeMs ?? nowMs;
   const keyed = {
-    consumer: evidence?.consumer ?? request.consumerOf(source),
+    consumer: origin.consumer,
     key: info.key || info.originId,
     round: evidence?.round ?? 0,
   };
@@ -156,15 +184,10 @@ async function recordOf(
     opId: parts.system.randomId(),
     leaseMs: 0,
     state: 'dead',
+    ...origin,
     ...keyed,
-    stream,
     epoch,
     seq,
-    subscription: isSubscription(source)
-      ? shortName(source).slice(0, longestName).toWellFormed()
-      : '',
-    reason,
-    detail: storedDetail(info.detail),
     attempts: info.attempts ?? runs?.attempts ?? 0,
     failure: runs?.failure ?? null,
     firstDeadAtMs: deadAtMs,
@@ -174,7 +197,6 @@ async function recordOf(
     dueAtMs: 0,
     keepMs,
     topic,
-    imported: true,
     batch: '',
     message: await storeMessage(parts.payloads, `dead-${id}`, message, keepMs),
   };

@@ -1,16 +1,21 @@
 import { attribute } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { isReadable, settledGet } from '../../shared/core/records.ts';
+import { isLeased, isReadable, settledGet } from '../../shared/core/records.ts';
 import {
   asTopicLetter,
   importIdOf,
   onceIdOf,
   recordIdOfCopy,
 } from '../../shared/failures/dead-letters/copies.ts';
-import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
+import { queueNameOf, retryRequested } from '../../shared/failures/dead-letters/decide.ts';
+import { extendBody, loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
-import type { ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
+import type {
+  DeadLetterRecord,
+  ListedDeadLetter,
+  RetryOwner,
+} from '../../shared/failures/dead-letters/store.ts';
 import { type DeadLetterInfo, isSubscription } from '../../shared/failures/redrive/parse.ts';
 import type {
   AckHandle,
@@ -18,7 +23,7 @@ import type {
   DeadLetterSubscription,
 } from '../../shared/failures/redrive/subscription.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
-import { alreadyClaimedReason, type EndHold, lockDeadLetter } from './changes.ts';
+import { alreadyClaimedReason, type EndHold, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import type { MarkDiscarded } from './discarded.ts';
 
 /**
@@ -41,17 +46,18 @@ export async function findRecord(
 const maxPerKey = 100;
 
 /**
- * The dead record of a copy that had no room for `ptk-dead-record`, by its key and content.
+ * The record of a copy that had no room for `ptk-dead-record`, by its key and content.
  * @throws STORE_UNAVAILABLE
  */
 export async function findUnmarked(
   parts: LetterStoreParts,
   { key, source, deadLetter }: DeadLetterInfo,
+  state: 'dead' | 'retrying' = 'dead',
 ): Promise<ListedDeadLetter | undefined> {
   const subscription = isSubscription(source)
     ? { subscription: shortName(source) }
     : { consumer: '' };
-  for (const found of await parts.store.page({ state: 'dead', key, ...subscription }, maxPerKey)) {
+  for (const found of await parts.store.page({ state, key, ...subscription }, maxPerKey)) {
     if (!isReadable(found.record) || !found.record.message || found.record.imported) continue;
     const { data, attributes } = (await loadMessage(parts.payloads, found.record.message)).message;
     const isSamePlace =
@@ -73,6 +79,34 @@ type StoreRules = {
   readonly markDiscarded?: MarkDiscarded | undefined;
 };
 
+export type MergedLetters = StoredLetters & {
+  /** The record of a dead letter that was pulled, as it was then. */
+  letterOf(info: DeadLetterInfo): ListedDeadLetter | undefined;
+  /** Notes a record that was found or written after the pull. */
+  note(info: DeadLetterInfo, found: ListedDeadLetter): void;
+  /**
+   * Requests a stored retry.
+   * @param copies their topic, by which a later redrive finds the record, and whether they stay
+   * @returns the reason if another command came first
+   */
+  retry(
+    found: ListedDeadLetter,
+    owner: RetryOwner,
+    copies: { readonly topic: string; readonly keepsCopy: boolean },
+  ): Promise<string | undefined>;
+};
+
+const behindReason =
+  'another command holds an earlier dead letter of its stream or ordering key; if that command has ended, run this one again in two minutes';
+
+/** A retry that fails publishes no new copy, so only the record has the current reason. */
+function withCurrentReason(letter: DeadLetterMessage, record: DeadLetterRecord): DeadLetterMessage {
+  const { attributes } = letter.message;
+  if (record.starts === 0 || attributes[attribute.deadDetail]?.startsWith('cut, ')) return letter;
+  const current = { [attribute.deadReason]: record.reason, [attribute.deadDetail]: record.detail };
+  return { ...letter, message: { ...letter.message, attributes: { ...attributes, ...current } } };
+}
+
 /**
  * Merges a subscription's dead letters with the store, returning each once. Omits copies of retried
  * or discarded dead letters, and includes those that an import removed from the subscription. Call
@@ -82,15 +116,18 @@ export function withStoredLetters(
   parts: LetterStoreParts,
   subscription: DeadLetterSubscription,
   { topic, isLooking, markDiscarded }: StoreRules,
-): DeadLetterSubscription & { readonly stored: StoredLetters } {
+): DeadLetterSubscription & { readonly stored: MergedLetters } {
   /** Records by the message id of the dead letter that was returned. */
   const records = new Map<string, ListedDeadLetter>();
   /** The last revision that was returned, by record id. */
   const revisions = new Map<string, number>();
-  const closedIds = new Set<string>();
+  /** The records whose copies may be acked. */
+  const obsoleteIds = new Set<string>();
   /** Copies that are not returned, by message id. */
   const hidden = new Map<string, AckHandle & { readonly id: string }>();
   const holds = new Map<string, EndHold>();
+  /** The streams and ordering keys in which another command holds a dead letter. */
+  const heldQueues = new Set<string>();
   let storedPages: AsyncGenerator<readonly DeadLetterMessage[], undefined> | undefined;
 
   const remember = (letter: DeadLetterMessage, found: ListedDeadLetter): DeadLetterMessage => {
@@ -106,8 +143,8 @@ export function withStoredLetters(
   ): DeadLetterMessage[] => {
     if (!found || !isReadable(found.record) || records.has(letter.messageId)) return [letter];
     if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev)
-      return [remember(letter, found)];
-    if (found.record.state === 'closed') closedIds.add(found.id);
+      return [remember(withCurrentReason(letter, found.record), found)];
+    if (found.record.state === 'closed') obsoleteIds.add(found.id);
     const { ackId, messageId } = letter;
     hidden.set(messageId, { ackId, messageId, id: found.id });
     return [];
@@ -139,6 +176,21 @@ export function withStoredLetters(
     }
   }
 
+  /** @returns the reason if another command came first, or may still publish an earlier message */
+  const claimInOrder = async <T extends object>(
+    { id, record }: ListedDeadLetter,
+    claim: () => Promise<T | undefined>,
+  ): Promise<T | string> => {
+    const name = markDiscarded ? '' : queueNameOf(record);
+    const queue = `${record.subscription} ${name}`;
+    if (heldQueues.has(queue)) return behindReason;
+    const claimed = await claim();
+    if (claimed) return claimed;
+    const current = name === '' ? undefined : await settledGet(parts, id);
+    if (current?.record.state === 'dead' && isLeased(current)) heldQueues.add(queue);
+    return alreadyClaimedReason;
+  };
+
   const ofSubscription = (handles: readonly AckHandle[]) =>
     handles.filter(({ ackId }) => ackId !== '');
 
@@ -155,7 +207,7 @@ export function withStoredLetters(
     },
     async release(handles) {
       const { obsolete = [], kept = [] } = Object.groupBy(hidden.values(), ({ id }) =>
-        !isLooking && closedIds.has(id) ? 'obsolete' : 'kept',
+        !isLooking && obsoleteIds.has(id) ? 'obsolete' : 'kept',
       );
       await subscription.release([...ofSubscription(handles), ...kept]);
       if (obsolete.length > 0) await subscription.ack(...obsolete);
@@ -165,18 +217,33 @@ export function withStoredLetters(
         const { messageId } = info.deadLetter;
         const found = records.get(messageId) ?? (await findUnmarked(parts, info));
         if (!found) return undefined;
-        const end = await lockDeadLetter(parts, found);
-        if (!end) return alreadyClaimedReason;
-        records.set(messageId, found);
-        revisions.set(found.id, found.record.rev);
+        const end = await claimInOrder(found, () => lockDeadLetter(parts, found));
+        if (typeof end === 'string') return end;
+        remember(info.deadLetter, found);
         holds.set(messageId, async (isResolved) => {
           if (isResolved) await markDiscarded?.(found);
           await end(isResolved);
-          if (isResolved) closedIds.add(found.id);
+          if (isResolved) obsoleteIds.add(found.id);
         });
         return undefined;
       },
       recordOf: ({ deadLetter }) => records.get(deadLetter.messageId)?.record,
+      letterOf: ({ deadLetter }) => records.get(deadLetter.messageId),
+      note: ({ deadLetter }, found) => void remember(deadLetter, found),
+      async retry(found, owner, copies) {
+        await extendBody(parts.payloads, found.record);
+        const requested = await claimInOrder(found, () =>
+          updateDeadLetter(parts, found, (current) => ({
+            ...retryRequested(current),
+            ...owner,
+            batch: '',
+            topic: copies.topic || (current.record.topic ?? ''),
+          })),
+        );
+        if (typeof requested === 'string') return requested;
+        if (!copies.keepsCopy) obsoleteIds.add(found.id);
+        return undefined;
+      },
       async end({ deadLetter: { messageId } }, isResolved) {
         const end = holds.get(messageId);
         holds.delete(messageId);

@@ -4,6 +4,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
+import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import { createDiscardMarks } from '../dead-letters/discarded.ts';
 import { withStoredLetters } from '../dead-letters/redriven.ts';
@@ -11,6 +12,7 @@ import { createDiversionCheck } from '../redrive/diverted-messages.ts';
 import { createPublicationSearch } from '../redrive/lost-message-ids.ts';
 import {
   type AcceptParts,
+  type FindRuns,
   type RedriveCounts,
   type RedriveParts,
   redrive,
@@ -18,6 +20,7 @@ import {
 import type { RedriveSelection } from '../redrive/scan.ts';
 import { createSendNext, type SendNext } from '../redrive/send-next.ts';
 import { createRunSearch } from './find-runs.ts';
+import { createRetryPlanner } from './redrive-retries.ts';
 
 export type RedriveRequest = RedriveSelection &
   Pick<RedriveParts, 'as' | 'topic' | 'dryRun' | 'namesUnhandled' | 'report'> & {
@@ -28,19 +31,24 @@ export type RedriveRequest = RedriveSelection &
     readonly consumer: string;
     /** How that consumer finds a message's key. */
     readonly keyOf: KeyOf | undefined;
-    /**
-     * The full name of the subscription's topic. If set, the stored dead letters of that topic are
-     * resolved too.
-     */
+    /** The full name of the subscription's topic. Its stored dead letters are resolved too. */
     readonly deadLetterTopic?: string | undefined;
+    /** Leaves out the stored dead letters that have no copy on the subscription. */
+    readonly isOnlyPulled?: boolean | undefined;
+    /** The reasons by which the operator has selected dead letters. */
+    readonly reasons?: readonly string[];
   };
 
-/** Publishes dead letters again, or drops them. */
+/**
+ * Runs dead letters again, or drops them. A message is published again only to a named topic, or if
+ * no worker can run a stored retry.
+ */
 export async function runRedrive(
   context: RuntimeContext,
   given: RedriveRequest,
 ): Promise<RedriveCounts> {
-  const { consumer, keyOf, deadLetterTopic: topic, ...request } = given;
+  const { consumer, keyOf, deadLetterTopic, isOnlyPulled, reasons = [], ...request } = given;
+  const topic = isOnlyPulled ? undefined : deadLetterTopic;
   const parts = await redrivePartsOf(context, consumer, keyOf);
   const { objectionTo, notePulled, remainingSteps } = createDiversionCheck(context, {
     sourceTopic: topic,
@@ -70,12 +78,29 @@ export async function runRedrive(
     for (const { message } of pulled) notePulled(message);
     return pulled;
   };
+  const planRetry =
+    stored && request.as === 'accept-new' && request.topic === undefined
+      ? await createRetryPlanner(context, {
+          stored,
+          findRuns: parts.findRuns,
+          topic: deadLetterTopic ?? '',
+          dryRun: request.dryRun,
+        })
+      : undefined;
   const counts = await redrive({
     ...request,
     ...parts,
     deadLetters: { ...deadLetters, pull },
     stored,
     objectionTo,
+    planRetry,
+    unnamedReasonOf: (info) =>
+      [stored?.recordOf(info)?.reason ?? [], info.reason]
+        .flat()
+        .find(
+          (one) =>
+            repeatOf(one) !== undefined && request.messageIds.size === 0 && !reasons.includes(one),
+        ),
   });
   for (const step of remainingSteps()) context.log.warn({}, step);
   return counts;
@@ -85,7 +110,7 @@ export async function redrivePartsOf(
   context: RuntimeContext,
   consumer: string,
   keyOf: KeyOf | undefined,
-): Promise<Omit<AcceptParts, 'deadLetters' | 'as' | 'dryRun'>> {
+): Promise<Omit<AcceptParts, 'deadLetters' | 'as' | 'dryRun'> & { findRuns: FindRuns }> {
   const { publisher, system, log } = context;
   // Tried once, for the first dead letter that needs the database: with the keys in Redis there may
   // be none.

@@ -2,16 +2,11 @@ import type { RunningSubscription } from '../../runtime/consume/subscription.ts'
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { deadLetterPartsOf } from '../../runtime/context/dead-letters.ts';
 import { lazy, memoized } from '../../shared/core/lazy.ts';
-import { hasSink, projectOf, shortName } from '../../shared/core/names.ts';
+import { shortName } from '../../shared/core/names.ts';
 import { keyOfSetting } from '../../shared/dedup/keys/keys.ts';
-import { isRunByService, type ServiceKind } from '../../shared/failures/dead-letters/decide.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
-import type { DeadLetterRecord, RetryOwner } from '../../shared/failures/dead-letters/store.ts';
-import { successorsOf } from '../../shared/fifo/joining/consumers.ts';
-import type { RegisteredSubscription, Registry } from '../../shared/registry/registry.ts';
-import { registrationsOf } from '../names/decide-consumers.ts';
+import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { acceptNew } from '../redrive/redrive.ts';
-import { recordedSubscriptions } from '../subscriptions/projects.ts';
 import {
   createDeadLetterCommands,
   type DeadLetterAction,
@@ -19,6 +14,7 @@ import {
   type Retrier,
 } from './commands.ts';
 import { createRepublish } from './republish.ts';
+import { createRetryOwners } from './retry-owners.ts';
 import { redrivePartsOf } from './run-redrive.ts';
 
 /**
@@ -61,58 +57,9 @@ export const deadLetterCommandsOf = (
     return { ...commands, work };
   });
 
-/**
- * The registration of a subscription, by its full name: a dead-letter topic may serve several
- * projects. If there are several, the most recently seen is used.
- */
-export const registrationOf = (
-  { subscriptions }: Pick<Registry, 'subscriptions'>,
-  source: string,
-): RegisteredSubscription | undefined =>
-  projectOf(source) === undefined ? undefined : registrationsOf(source, subscriptions)[0];
-
 function createRetrier(context: RuntimeContext, parts: DeadLetterParts): Retrier {
-  const { resources, broker } = context;
-  const registry = lazy(() => context.registry());
-
-  const subscriptionsOf = memoized((consumer: string) =>
-    recordedSubscriptions(context, consumer, parts.storeTimeoutMs),
-  );
-
-  const currentSubscription = memoized(
-    async (consumer: string, subscription: string, source: string): Promise<string> => {
-      const successors = successorsOf(await subscriptionsOf(consumer), source);
-      if (successors.length === 0) return subscription;
-      for (const name of [source, ...successors.map(({ name }) => name)])
-        if (!(await resources.isDeleted(name))) return shortName(name);
-      return subscription;
-    },
-  );
-
-  const serviceOf = async ({
-    consumer,
-    message,
-  }: DeadLetterRecord): Promise<{ kind: ServiceKind; consumer: string }> => {
-    const { subscriptions } = await registry();
-    const registered = registrationOf({ subscriptions }, message?.source ?? '');
-    // A function runs only the retries of its `SUBSCRIPTION`, although others may push to it.
-    const isOfFunction = subscriptions.some(
-      (one) => one.consumer === consumer && hasSink(one.service.program),
-    );
-    if (!registered && isOfFunction) return { kind: 'republished', consumer };
-    // Only a service that runs stored retries lists its subscriptions in its consumer's record.
-    if (!registered)
-      return {
-        kind: consumer !== '' && (await subscriptionsOf(consumer)).length > 0 ? 'stopped' : 'other',
-        consumer,
-      };
-    const kind = !registered.storesDeadLetters
-      ? 'republished'
-      : registered.status === 'down'
-        ? 'stopped'
-        : 'stores';
-    return { kind, consumer: consumer || registered.consumer };
-  };
+  const { broker } = context;
+  const { ownerOf, serviceOf } = createRetryOwners(context, parts);
 
   const topicOf = async (source: string): Promise<string> => {
     const [{ topic }] = await broker.subscription(source).getMetadata();
@@ -127,18 +74,7 @@ function createRetrier(context: RuntimeContext, parts: DeadLetterParts): Retrier
   });
 
   return {
-    async ownerOf(letter) {
-      const { kind, consumer } =
-        letter.consumer === '' && isRunByService(letter, 'other')
-          ? { kind: 'other' as const, ...letter }
-          : await serviceOf(letter);
-      if (!isRunByService(letter, kind)) return undefined;
-      const source = letter.message?.source ?? '';
-      return {
-        consumer,
-        subscription: await currentSubscription(consumer, letter.subscription, source),
-      };
-    },
+    ownerOf,
     async redrive(info, letter) {
       const outcome = await (await accepting((await serviceOf(letter)).consumer))({
         info,

@@ -33,7 +33,7 @@ import {
 } from '../redrive/decide.ts';
 import { type ImportCounts, importDeadLetters } from './import.ts';
 import { withStoredLetters } from './redriven.ts';
-import { registrationOf } from './runtime-commands.ts';
+import { registrationOf } from './retry-owners.ts';
 
 type TopicContext = DeadLetterContext &
   Pick<RuntimeContext, 'registry' | 'storeSetup'> & { pubsub(): Promise<PubSub> };

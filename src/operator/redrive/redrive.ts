@@ -53,6 +53,8 @@ interface FoundRuns {
   readonly recordIds: readonly string[];
   /** Whether a replay has handled the message, in which case a republished copy might run again. */
   readonly isHandled: boolean;
+  /** Whether the consumer has handled the message. */
+  readonly isDuplicate?: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
   /** Whether the message's stream no longer waits for its sequence number. */
@@ -60,6 +62,14 @@ interface FoundRuns {
 }
 
 export type FindRuns = (info: DeadLetterInfo, stored?: DeadLetterRecord) => Promise<FoundRuns>;
+
+/**
+ * Stores a dead letter if a worker can run its stored retry.
+ * @returns a function that requests that retry; `undefined` if the message must be published again
+ */
+export type PlanRetry = (
+  info: DeadLetterInfo,
+) => Promise<(() => Promise<RedriveOutcome>) | undefined>;
 
 export type RedriveParts = RedriveSelection & {
   readonly store: RecordStore<DedupRecord>;
@@ -88,6 +98,9 @@ export type RedriveParts = RedriveSelection & {
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
   readonly stored?: StoredLetters | undefined;
+  readonly planRetry?: PlanRetry | undefined;
+  /** The dead letter's reason, if its retry repeats an effect and the operator has not named it. */
+  readonly unnamedReasonOf?: (info: DeadLetterInfo) => string | undefined;
   /** The project of a `topic` that is given by its short name. */
   readonly projectId?: string;
   /** Looks for the id of a message whose dead letter has lost that id. */
@@ -110,8 +123,16 @@ export type RedriveCounts = {
 /** `isPublished`: the dead letter stays although its message is published. */
 type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
 /** `run`: the message is to run again. `note`: extra information for the operator. */
-type RedriveOutcome =
-  { readonly kind: 'run' | 'settled'; readonly note?: string | undefined } | Left;
+export type RedriveOutcome =
+  | {
+      readonly kind: 'run' | 'settled';
+      readonly note?: string | undefined;
+      /** The subscription that runs it as a stored retry. */
+      readonly retryIn?: string;
+      /** Its copy stays on the subscription until that retry has succeeded. */
+      readonly keepsCopy?: boolean;
+    }
+  | Left;
 
 const storeTimeoutMs = 10_000;
 const conflictNote =
@@ -119,29 +140,44 @@ const conflictNote =
 const left = (why: string): Left => ({ kind: 'left', why });
 
 /**
- * Resolves dead letters: writes the record, publishes the message, then acks. Safe to interrupt at
- * any point and run again: the record stores the decision, and a message published twice is
- * deduplicated.
+ * Resolves dead letters: requests a stored retry, or writes the dedup record and publishes the
+ * message, and then acks. Safe to interrupt at any point and run again: a record stores the
+ * decision, and a message published twice is deduplicated.
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; unresolved dead letters are nacked
  */
 export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   const { as, dryRun, report, stored } = parts;
   const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
-  const counts = { accepted: 0, kept: 0, dropped: 0 };
-  const nacked = await forEachDeadLetter(parts, async (pulled) => {
-    const outcome = await decide(pulled).catch(async (error: unknown) => {
-      await stored?.end(pulled.info, false).catch(() => {});
-      throw error;
-    });
-    await stored?.end(pulled.info, outcome.kind !== 'left');
-    report(pulled.info, formatOutcome(outcome, parts));
-    const isDecided = outcome.kind !== 'left' && !dryRun;
-    if (isDecided || (outcome.kind === 'left' && outcome.isPublished && !dryRun))
-      counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
-    return isDecided;
-  });
-  const { accepted, kept, dropped } = counts;
-  return { accepted, kept, left: nacked, ...(dropped > 0 && { dropped }) };
+  const counts = { accepted: 0, kept: 0, dropped: 0, copies: 0 };
+  // Each dead letter is stored before it waits for its turn, so that a concurrent or later redrive
+  // finds it although this one holds its copy.
+  const prepare = async ({ info }: Pulled) => {
+    const reason = as === 'accept-new' ? parts.unnamedReasonOf?.(info) : undefined;
+    if (reason === undefined) return parts.planRetry?.(info);
+    return async () =>
+      left(`its retry can repeat an effect; --reason ${reason} or --message-id retries it`);
+  };
+  const nacked = await forEachDeadLetter(
+    parts,
+    async (pulled, retry) => {
+      const outcome = await decide({ ...pulled, retry }).catch(async (error: unknown) => {
+        await stored?.end(pulled.info, false).catch(() => {});
+        throw error;
+      });
+      await stored?.end(pulled.info, outcome.kind !== 'left');
+      report(pulled.info, formatOutcome(outcome, parts));
+      const isDecided = outcome.kind !== 'left' && !dryRun;
+      if (isDecided || (outcome.kind === 'left' && outcome.isPublished && !dryRun))
+        counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] +=
+          1;
+      if (!isDecided || !outcome.keepsCopy) return isDecided;
+      counts.copies += 1;
+      return false;
+    },
+    prepare,
+  );
+  const { accepted, kept, dropped, copies } = counts;
+  return { accepted, kept, left: nacked - copies, ...(dropped > 0 && { dropped }) };
 }
 
 /** Every attempt failed, so there is no earlier result to keep under the key. */
@@ -154,11 +190,17 @@ function formatOutcome(outcome: RedriveOutcome, { as, dryRun }: RedriveParts): s
       : `left: ${outcome.why}`;
   const word = as === 'accept-new' ? 'accepted' : 'dropped';
   const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
-  return dryRun ? `would be ${word}` : word + note;
+  const route = outcome.retryIn === undefined ? '' : `, as a retry in ${outcome.retryIn}`;
+  return dryRun ? `would be ${word}${route}` : word + route + note;
 }
 
-/** `letter` is the dead letter's record, if the caller holds that record itself. */
-type Decide = (pulled: Pulled & { readonly letter?: DeadLetterRecord }) => Promise<RedriveOutcome>;
+type Decide = (
+  pulled: Pulled & {
+    /** The dead letter's record, if the caller holds that record itself. */
+    readonly letter?: DeadLetterRecord;
+    readonly retry?: Awaited<ReturnType<PlanRetry>>;
+  },
+) => Promise<RedriveOutcome>;
 
 const keepOld =
   (parts: RedriveParts): Decide =>
@@ -181,7 +223,7 @@ export type AcceptParts = Omit<
 };
 
 /**
- * Publishes dead letters again, one for each call. Of several contents under one key it accepts
+ * Runs dead letters again, one for each call. Of several contents under one key it accepts
  * only the first.
  */
 export function acceptNew(parts: AcceptParts): Decide {
@@ -190,10 +232,10 @@ export function acceptNew(parts: AcceptParts): Decide {
     { readonly fingerprint: string | undefined; readonly pull: number }
   >();
   const topicOf = createTopicOf(parts);
-  return async ({ info: pulled, pull, letter }) => {
-    const info = await withTaskMessage(pulled, parts.openPayloads);
+  return async ({ info: pulled, pull, letter, retry }) => {
+    const info = retry ? pulled : await withTaskMessage(pulled, parts.openPayloads);
     if (typeof info === 'string') return left(info);
-    const unsendable = whyUnsendable(info);
+    const unsendable = retry ? undefined : whyUnsendable(info);
     if (unsendable !== undefined) return left(unsendable);
     const fingerprint = info.evidence?.fingerprint;
     const identity = info.documentId ?? `${info.source} ${info.key || info.originId}`;
@@ -204,6 +246,11 @@ export function acceptNew(parts: AcceptParts): Decide {
       return left('another dead letter with this key was accepted just now');
     if (before && before.pull < pull)
       return left('it was sent again just now, and is a dead letter once more');
+    if (retry) {
+      const requested = await retry();
+      if (requested.kind !== 'left') accepted.set(identity, { fingerprint, pull });
+      return requested;
+    }
     const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
     const objection = await parts.objectionTo?.(info, topic);

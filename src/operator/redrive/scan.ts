@@ -1,4 +1,4 @@
-import type { SequenceRef } from '../../shared/core/message.ts';
+import { byPosition } from '../../shared/failures/dead-letters/decide.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import type {
   AckHandle,
@@ -22,19 +22,24 @@ export type RedriveSelection = {
 /**
  * Visits each selected dead letter once, acks the settled dead letters and nacks all others, also
  * after an error.
+ * @param prepare called when a dead letter is pulled, which may be long before its visit
  * @returns the number of nacked dead letters
  */
-export async function forEachDeadLetter(
+export async function forEachDeadLetter<Prepared>(
   selection: RedriveSelection,
-  isSettled: (pulled: Pulled) => Promise<boolean>,
+  isSettled: (pulled: Pulled, prepared: Prepared | undefined) => Promise<boolean>,
+  prepare?: (pulled: Pulled) => Promise<Prepared>,
 ): Promise<number> {
   const { deadLetters, limit } = selection;
   const unacked = new Map<string, AckHandle>();
   let visited = 0;
   try {
-    for await (const pulled of inStreamOrder(pullSelected(selection, unacked))) {
+    for await (const { prepared, ...pulled } of inOrder(
+      pullSelected(selection, unacked),
+      prepare,
+    )) {
       const { deadLetter } = pulled.info;
-      if (await isSettled(pulled)) {
+      if (await isSettled(pulled, prepared)) {
         await deadLetters.ack(unacked.get(deadLetter.messageId) ?? deadLetter);
         unacked.delete(deadLetter.messageId);
       }
@@ -93,28 +98,50 @@ export async function* batchesOf(
   }
 }
 
-/** The most dead letters, with their bodies, that are buffered for sorting. */
-const maxBuffered = 1_000;
+/** The memory for dead letters that wait to be sorted, and what one takes besides its body. */
+const [maxBufferedBytes, overheadBytes] = [2 ** 28, 2_048];
 
-/**
- * Yields stream messages last, in sequence order. Dead letters arrive in any order, and get their
- * new sequence numbers in the order yielded. A replay must begin at the first diverted message.
- */
-async function* inStreamOrder(all: AsyncIterable<Pulled>): AsyncGenerator<Pulled> {
-  const buffered: (Pulled & SequenceRef)[] = [];
-  for await (const item of all) {
-    const { isSequenceConsumed, reason, sequenceRef } = item.info;
+/** `undefined` if the dead letter has no order, or keeps a sequence number that orders it. */
+function placeOf(info: DeadLetterInfo) {
+  const { isSequenceConsumed, reason, sequenceRef, deadLetter, firstPublishedMs = 0 } = info;
+  if (sequenceRef) {
     // A duplicate from Pub/Sub's dead-letter policy can get a new sequence number too.
     const needsOrder = isSequenceConsumed || reason === 'unknown' || reason === 'deliveries';
-    const place = needsOrder && sequenceRef;
-    if (place) buffered.push({ ...item, ...place });
-    else yield item;
-    if (buffered.length === maxBuffered) yield* buffered.splice(0).sort(bySequence);
+    const { stream: queue, epoch, sequence } = sequenceRef;
+    return needsOrder ? { queue, position: [epoch, sequence] } : undefined;
   }
-  yield* buffered.sort(bySequence);
+  const { message, publishTimeMs = 0 } = deadLetter;
+  const position = [0, 0, firstPublishedMs, publishTimeMs, numberInId(info.originId)];
+  return message.orderingKey ? { queue: message.orderingKey, position } : undefined;
 }
 
-function bySequence(a: SequenceRef, b: SequenceRef): number {
-  if (a.stream !== b.stream) return a.stream < b.stream ? -1 : 1;
-  return a.epoch - b.epoch || a.sequence - b.sequence;
+const numberInId = (id: string): number => Number(id.replace(/\D/g, '').slice(-15));
+
+type Place = NonNullable<ReturnType<typeof placeOf>>;
+
+const byPlace = (a: Place, b: Place): number =>
+  a.queue === b.queue ? byPosition(a, b) : a.queue < b.queue ? -1 : 1;
+
+/**
+ * Yields the messages of streams and ordering keys last, in their order. Dead letters arrive in any
+ * order, and run in the order yielded. A replay must begin at the first diverted message.
+ */
+async function* inOrder<Prepared>(
+  all: AsyncIterable<Pulled>,
+  prepare?: (pulled: Pulled) => Promise<Prepared>,
+): AsyncGenerator<Pulled & { readonly prepared: Prepared | undefined }> {
+  const buffered = [];
+  let bytes = 0;
+  for await (const pulled of all) {
+    const item = { ...pulled, prepared: await prepare?.(pulled) };
+    const place = placeOf(item.info);
+    if (place) {
+      buffered.push({ ...item, ...place });
+      bytes += item.info.deadLetter.message.data.length + overheadBytes;
+    } else yield item;
+    if (bytes < maxBufferedBytes) continue;
+    bytes = 0;
+    yield* buffered.splice(0).sort(byPlace);
+  }
+  yield* buffered.sort(byPlace);
 }

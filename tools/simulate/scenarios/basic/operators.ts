@@ -7,6 +7,7 @@ import {
   consumer,
   environment,
   subscriptions,
+  topics,
 } from '../../toolkit/settings.ts';
 import { type Command, minute } from './plan.ts';
 import type { World } from './run.ts';
@@ -166,8 +167,8 @@ async function resumeBlocked(world: World): Promise<never> {
 }
 
 /**
- * Runs the equivalent of `pubsub-toolkit redrive --as accept-new` in each minute in which there are
- * dead letters.
+ * Runs the equivalent of `pubsub-toolkit redrive --as accept-new --topic orders` in each minute in
+ * which there are dead letters. The recovery scenario covers the redrive as a stored retry.
  */
 async function redriveFrom(world: World, name: string, atMs: number): Promise<never> {
   const { letters, plan, time, tell } = world;
@@ -186,6 +187,8 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
         consumer,
         keyOf: undefined,
         as: 'accept-new',
+        topic: topics.orders,
+        reasons: ['conflict', 'abandoned'],
         dryRun: false,
         messageIds: new Set(),
         limit: Number.POSITIVE_INFINITY,

@@ -25,7 +25,12 @@ export type Order =
   | { readonly kind: 'retryNow'; readonly key: string }
   | { readonly kind: 'retry' | 'discard'; readonly filter: DeadLetterFilter }
   /** `consumer` is empty unless the operator names it. */
-  | { readonly kind: 'redrive'; readonly consumer: string }
+  | {
+      readonly kind: 'redrive';
+      readonly consumer: string;
+      readonly reasons: readonly string[];
+      readonly topic: string | undefined;
+    }
   | { readonly kind: 'replay'; readonly fromMs: number }
   | { readonly kind: 'replayStream'; readonly stream: string; readonly fromSeq: number }
   | { readonly kind: 'erase'; readonly target: EraseTarget };
@@ -152,6 +157,8 @@ function performing(world: World, order: Order, command: Command): Give {
           limit: Number.POSITIVE_INFINITY,
           deadLetters: lettersFor(world, machine),
           deadLetterTopic: topics.dead,
+          reasons: order.reasons,
+          topic: order.topic,
           report({ deadLetter }, fate) {
             const id = idIn(deadLetter.message.data);
             say(`${id} is ${fate}`);

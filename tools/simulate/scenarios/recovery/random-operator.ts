@@ -1,6 +1,7 @@
 import type { DeadLetterFilter } from '../../../../src/shared/failures/dead-letters/filter.ts';
 import { type Choices, choicesOf } from '../../engine/fault-plan.ts';
 import { lateMs } from '../../engine/machine.ts';
+import { topics } from '../../toolkit/settings.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { subscriptionName } from '../outage/plan.ts';
 import { subscriptionPath } from '../teams/names.ts';
@@ -31,7 +32,12 @@ function orderOf(world: World, { kind, stream: given }: Act, { pick, below }: Ch
     case 'replay':
       return { kind, fromMs: pick(0, 25_000, minute) };
     case 'redrive':
-      return { kind, consumer: pick('', '', subscriptionName) };
+      return {
+        kind,
+        consumer: pick('', '', subscriptionName),
+        reasons: pick([], ['conflict'], ['conflict']),
+        topic: pick(undefined, undefined, topics.orders),
+      };
     case 'retryNow': {
       const single = plan.items.filter((item) => !item.stream);
       const waiting = single.filter(

@@ -1,0 +1,238 @@
+import { expect, onTestFinished, test } from 'vitest';
+import { deadLetter } from '../../../src/entry/index.ts';
+import { lockDeadLetter } from '../../../src/operator/dead-letters/changes.ts';
+import type { RedriveRequest } from '../../../src/operator/dead-letters/run-redrive.ts';
+import { operatorOf } from '../../../src/operator/operator.ts';
+import { choosePostgres } from '../../../src/runtime/choose-database.ts';
+import { configOf } from '../../../src/runtime/config/config.ts';
+import { letterStorePartsOf } from '../../../src/runtime/context/dead-letters.ts';
+import { openRuntime } from '../../../src/runtime/open.ts';
+import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { connections } from '../../support/setups/connected.ts';
+import { memoryLetters } from '../support/memory-dead-letters.ts';
+
+const { connectedAnew, environment, emulator, backlog } = connections();
+
+/**
+ * The consumer `billing` of `orders`, which refuses the texts in `refused`, and the subscription
+ * `mail`, which nobody reads. The dead-letter subscription is in memory.
+ */
+async function shop() {
+  const ptk = await connectedAnew();
+  const project = `projects/${ptk.projectId}`;
+  const [handled, refused] = [[] as string[], new Set<string>()];
+  const billing = await ptk.subscribe(
+    'billing',
+    (message) =>
+      refused.has(message.text()) ? deadLetter('refused') : void handled.push(message.text()),
+    { topic: 'orders' },
+  );
+  await ptk.pubsub.createSubscription('orders', 'mail');
+  const postgres = await choosePostgres(environment(), {}, silentLog);
+  const runtime = openRuntime(configOf('redrive', environment(), { postgres }), { log: silentLog });
+  onTestFinished(() => runtime.close());
+  await expect.poll(async () => (await runtime.registry()).subscriptions).toHaveLength(1);
+  const letters = { ...memoryLetters(), topicOf: async () => `${project}/topics/orders` };
+  const idle = async () => {
+    await expect.poll(() => ptk.deadLetters.count({ state: 'retrying' })).toBe(0);
+    await ptk.settled();
+  };
+  /** Moves the copies on the dead-letter topic to `letters`, the last one first. */
+  const collect = async (count: number) => {
+    const copies = () => emulator().pubsub.messages(`${project}/subscriptions/dead-letters`);
+    await expect.poll(() => ptk.deadLetters.count()).toBe(count);
+    await expect.poll(copies).toHaveLength(count);
+    await idle();
+    await letters.topic.publish(
+      '',
+      copies()
+        .map(({ message }) => message)
+        .toReversed(),
+    );
+  };
+  /** Makes dead letters of the texts, and then lets the handler accept them. */
+  const fail = async (texts: readonly string[], order: object = {}) => {
+    for (const text of texts) {
+      refused.add(text);
+      await ptk.publish('orders', { key: text, text, ...order });
+    }
+    await collect(texts.length);
+    refused.clear();
+  };
+  /** As Pub/Sub's dead-letter policy does, the last one first. */
+  const forward = (texts: readonly string[], more: object = {}) =>
+    letters.topic.publish(
+      '',
+      texts
+        .map((text, index) => ({
+          data: Buffer.from(text),
+          attributes: {
+            ...policyAttributes,
+            CloudPubSubDeadLetterSourceSubscription: 'billing',
+            CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+            CloudPubSubDeadLetterSourceTopicPublishTime: new Date(index + 1).toISOString(),
+          },
+          ...more,
+        }))
+        .toReversed(),
+    );
+  const redrive = async (more: Partial<RedriveRequest> = {}) => {
+    const told: string[] = [];
+    const counts = await operatorOf(runtime).deadLetterTopics.redrive({
+      deadLetters: letters,
+      deadLetterTopic: `${project}/topics/dead-letters`,
+      as: 'accept-new',
+      consumer: '',
+      keyOf: undefined,
+      dryRun: false,
+      messageIds: new Set(),
+      limit: Number.POSITIVE_INFINITY,
+      report: (_, outcome) => void told.push(outcome),
+      ...more,
+    });
+    await idle();
+    return { ...counts, told };
+  };
+  return { ptk, billing, runtime, handled, refused, letters, idle, fail, forward, redrive };
+}
+
+type Shop = Awaited<ReturnType<typeof shop>>;
+const texts = ['a', 'b', 'c'];
+const retried = 'accepted, as a retry in billing';
+
+const ordered: [string, (shop: Shop) => Promise<unknown>][] = [
+  ['of a stream', ({ fail }) => fail(texts, { stream: 's' })],
+  ['of an ordering key', ({ fail }) => fail(texts, { orderingKey: 'o' })],
+  [
+    "of an ordering key from Pub/Sub's policy",
+    ({ forward }) => forward(texts, { orderingKey: 'o' }),
+  ],
+];
+
+test.each<[string, (shop: Shop) => Promise<unknown>]>([
+  ['that are stored', ({ fail }) => fail(texts)],
+  ["from Pub/Sub's policy", ({ forward }) => forward(texts)],
+  ...ordered,
+])('a second subscription does not get redriven dead letters %s again', async (_, prepare) => {
+  const all = await shop();
+  await prepare(all);
+  const before = backlog('mail');
+  const result = await all.redrive();
+  expect([backlog('mail'), all.handled.toSorted()]).toEqual([before, texts]);
+  expect(result).toEqual({ accepted: 3, kept: 0, left: 0, told: texts.map(() => retried) });
+  expect([all.letters.kept(), await all.ptk.deadLetters.count()]).toEqual([[], 0]);
+});
+
+test('a dry run names the subscription of the retry, and imports nothing', async () => {
+  const { ptk, letters, forward, redrive } = await shop();
+  await forward(['a']);
+  expect((await redrive({ dryRun: true })).told).toEqual([`would be ${retried}`]);
+  expect([letters.kept().length, await ptk.deadLetters.count()]).toEqual([1, 0]);
+});
+
+test('a redrive to a named topic publishes', async () => {
+  const { handled, fail, redrive } = await shop();
+  await fail(['a']);
+  expect((await redrive({ topic: 'orders' })).told).toEqual(['accepted']);
+  expect([handled, backlog('mail')]).toEqual([['a'], 2]);
+});
+
+test('a redrive leaves the dead letter of a deleted subscription, and asks for a topic', async () => {
+  const { ptk, billing, letters, fail, redrive } = await shop();
+  await fail(['a']);
+  await billing.close();
+  await ptk.pubsub.subscription('billing').delete();
+  const deadLetters = { ...letters, topicOf: () => Promise.reject(new Error('not found')) };
+  expect((await redrive({ deadLetters })).told).toEqual([expect.stringContaining('--topic')]);
+});
+
+test.each(ordered)(
+  'a redrive that dies with dead letters %s in hand is finished in order by the next',
+  async (_, prepare) => {
+    const all = await shop();
+    await prepare(all);
+    const { letters } = all;
+    // It holds `a` and `b`. The second one finds only `c` on the subscription, and dies at its ack.
+    const [last] = await letters.pull(1);
+    const killed = (): never => {
+      throw new Error('killed');
+    };
+    const holding: DeadLetterSubscription = { ...letters, release: async () => {} };
+    await expect(all.redrive({ deadLetters: holding, report: killed })).rejects.toThrow('killed');
+    await letters.release(last ? [last] : []);
+    await expect(all.redrive({ deadLetters: { ...holding, ack: killed } })).rejects.toThrow(
+      'killed',
+    );
+    await all.idle();
+    await letters.release(letters.kept());
+    await all.redrive();
+    expect([all.handled, letters.kept()]).toEqual([texts, []]);
+  },
+);
+
+test.each(ordered)(
+  'two redrives at once run dead letters %s once and in order',
+  async (_, prepare) => {
+    const all = await shop();
+    await prepare(all);
+    const { letters } = all;
+    // Each pulls one at a time, and finds the subscription empty only when the other one does too.
+    const bothWait = Promise.withResolvers<void>();
+    let waiting = 0;
+    const pull = async () => {
+      const pulled = await letters.pull(1);
+      if (pulled.length > 0) return pulled;
+      if (++waiting === 2) bothWait.resolve();
+      return bothWait.promise.then(() => []);
+    };
+    const deadLetters = { ...letters, pull };
+    const [one, other] = await Promise.all([
+      all.redrive({ deadLetters }),
+      all.redrive({ deadLetters }),
+    ]);
+    expect([all.handled, one.accepted + other.accepted]).toEqual([texts, 3]);
+  },
+);
+
+test.each([{}, { topic: 'orders' }])(
+  'a redrive with %j does not overtake a dead letter that another command holds',
+  async (more) => {
+    const { runtime, handled, fail, redrive } = await shop();
+    await fail(texts, { stream: 's' });
+    const parts = await letterStorePartsOf(runtime);
+    const [first] = await parts.store.page({ state: 'dead', key: 'a' }, 1);
+    const unlock = first && (await lockDeadLetter(parts, first));
+    expect(await redrive(more)).toMatchObject({ accepted: 0, left: 3 });
+    await unlock?.(false);
+    await redrive(more);
+    expect(handled).toEqual(texts);
+  },
+);
+
+test('a dead letter whose retry has failed is found by the next redrive', async () => {
+  const { handled, refused, forward, redrive } = await shop();
+  refused.add('a');
+  await forward(['a']);
+  await redrive();
+  refused.clear();
+  expect([(await redrive()).told, handled]).toEqual([[retried], ['a']]);
+});
+
+test('a redrive retries a conflict only if its reason is named, even if the copy has another reason', async () => {
+  const { ptk, handled, idle, fail, redrive } = await shop();
+  await fail(['a']);
+  await ptk.pubsub
+    .topic('orders')
+    .publishMessage({ data: Buffer.from('b'), attributes: { 'ptk-key': 'a' } });
+  await expect.poll(() => handled).toEqual(['b']);
+  await ptk.deadLetters.retry({ consumer: 'billing' });
+  await idle();
+  expect(await ptk.deadLetters.count({ reason: 'conflict' })).toBe(1);
+  for (const more of [{}, { topic: 'orders' }])
+    expect((await redrive(more)).told).toEqual([expect.stringContaining('--reason conflict')]);
+  expect(handled).toEqual(['b']);
+  await redrive({ reasons: ['conflict'], isChosen: ({ reason }) => reason === 'conflict' });
+  expect(handled).toEqual(['b', 'a']);
+});
