@@ -8,10 +8,6 @@ import type { ListedDeadLetter, RetryOwner } from '../../shared/failures/dead-le
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 import { runsDuplicates } from '../names/decide-consumers.ts';
 import type { FindRuns, PlanRetry, RedriveOutcome } from '../redrive/redrive.ts';
-import {
-  isTopicOfFunction,
-  subscriptionOfDeadLetterTopic,
-} from '../subscriptions/decide-function.ts';
 import { createErasureCheck } from './erased.ts';
 import { originOf, storeImported } from './import.ts';
 import { findRecord, findUnmarked, type MergedLetters } from './redriven.ts';
@@ -22,6 +18,8 @@ type Request = {
   readonly findRuns: FindRuns;
   /** The full name of the dead-letter topic; empty if it is not known. */
   readonly topic: string;
+  /** The copy stays on the subscription until the retry has succeeded. */
+  readonly keepsCopy: boolean;
   readonly dryRun: boolean;
 };
 
@@ -39,7 +37,7 @@ const requested = notSent('its retry has been requested');
  */
 export async function createRetryPlanner(
   context: RuntimeContext,
-  { stored, findRuns, topic, dryRun }: Request,
+  { stored, findRuns, topic, keepsCopy, dryRun }: Request,
 ): Promise<PlanRetry> {
   const [parts, registry] = await Promise.all([deadLetterPartsOf(context), context.registry()]);
   const owners = createRetryOwners(context, parts);
@@ -51,9 +49,6 @@ export async function createRetryPlanner(
     consumerOf: (source: string) => registrationOf(registry, source)?.consumer ?? '',
     runsDuplicates: (consumer: string) => runsDuplicates(registry.subscriptions, consumer),
   };
-  // A function's alert watches the copy, and the function acks it once the retry has succeeded.
-  const keepsCopy =
-    subscriptionOfDeadLetterTopic(topic) !== undefined && isTopicOfFunction(topic, registry);
 
   const ownerOf = async (letter: RetryCandidate): Promise<RetryOwner | undefined> => {
     // Only a published message can carry the time at which an old event was accepted.
@@ -71,8 +66,7 @@ export async function createRetryPlanner(
   const retrying =
     (owner: RetryOwner, found?: ListedDeadLetter) => async (): Promise<RedriveOutcome> => {
       if (found && requestedIds.has(found.id)) return requested();
-      const why =
-        found && !dryRun ? await stored.retry(found, owner, { topic, keepsCopy }) : undefined;
+      const why = found && !dryRun ? await stored.retry(found, owner, topic) : undefined;
       if (why !== undefined) return { kind: 'left', why };
       if (found) requestedIds.add(found.id);
       return { kind: 'run', retryIn: owner.subscription, keepsCopy };

@@ -75,6 +75,8 @@ type StoreRules = {
   readonly topic: string | undefined;
   /** Nothing is acked. */
   readonly isLooking: boolean;
+  /** The copy of a dead letter is acked once its retry is requested, and not only after that retry. */
+  readonly acksRetried?: boolean;
   /** Set if resolving a dead letter discards it. */
   readonly markDiscarded?: MarkDiscarded | undefined;
 };
@@ -86,14 +88,10 @@ export type MergedLetters = StoredLetters & {
   note(info: DeadLetterInfo, found: ListedDeadLetter): void;
   /**
    * Requests a stored retry.
-   * @param copies their topic, by which a later redrive finds the record, and whether they stay
+   * @param topic the topic of its copy, by which a later redrive finds it; empty if unknown
    * @returns the reason if another command came first
    */
-  retry(
-    found: ListedDeadLetter,
-    owner: RetryOwner,
-    copies: { readonly topic: string; readonly keepsCopy: boolean },
-  ): Promise<string | undefined>;
+  retry(found: ListedDeadLetter, owner: RetryOwner, topic: string): Promise<string | undefined>;
 };
 
 const behindReason =
@@ -115,7 +113,7 @@ function withCurrentReason(letter: DeadLetterMessage, record: DeadLetterRecord):
 export function withStoredLetters(
   parts: LetterStoreParts,
   subscription: DeadLetterSubscription,
-  { topic, isLooking, markDiscarded }: StoreRules,
+  { topic, isLooking, acksRetried, markDiscarded }: StoreRules,
 ): DeadLetterSubscription & { readonly stored: MergedLetters } {
   /** Records by the message id of the dead letter that was returned. */
   const records = new Map<string, ListedDeadLetter>();
@@ -137,6 +135,10 @@ export function withStoredLetters(
     return { ...letter, onceId: onceIdOf(id, record) };
   };
 
+  const noteIfObsolete = (id: string, { state }: DeadLetterRecord) => {
+    if (state === 'closed' || (state === 'retrying' && acksRetried)) obsoleteIds.add(id);
+  };
+
   const shown = (
     letter: DeadLetterMessage,
     found: ListedDeadLetter | undefined,
@@ -144,7 +146,7 @@ export function withStoredLetters(
     if (!found || !isReadable(found.record) || records.has(letter.messageId)) return [letter];
     if (found.record.state === 'dead' && revisions.get(found.id) !== found.record.rev)
       return [remember(withCurrentReason(letter, found.record), found)];
-    if (found.record.state === 'closed') obsoleteIds.add(found.id);
+    noteIfObsolete(found.id, found.record);
     const { ackId, messageId } = letter;
     hidden.set(messageId, { ackId, messageId, id: found.id });
     return [];
@@ -186,8 +188,9 @@ export function withStoredLetters(
     if (heldQueues.has(queue)) return behindReason;
     const claimed = await claim();
     if (claimed) return claimed;
-    const current = name === '' ? undefined : await settledGet(parts, id);
-    if (current?.record.state === 'dead' && isLeased(current)) heldQueues.add(queue);
+    const current = await settledGet(parts, id);
+    if (current) noteIfObsolete(id, current.record);
+    if (name !== '' && current?.record.state === 'dead' && isLeased(current)) heldQueues.add(queue);
     return alreadyClaimedReason;
   };
 
@@ -206,10 +209,15 @@ export function withStoredLetters(
       if (ofSubscription(handles).length > 0) await subscription.ack(...ofSubscription(handles));
     },
     async release(handles) {
-      const { obsolete = [], kept = [] } = Object.groupBy(hidden.values(), ({ id }) =>
+      const shownCopies = ofSubscription(handles).map((handle) => ({
+        ...handle,
+        id: records.get(handle.messageId)?.id ?? '',
+      }));
+      const copies = [...shownCopies, ...hidden.values()];
+      const { obsolete = [], kept = [] } = Object.groupBy(copies, ({ id }) =>
         !isLooking && obsoleteIds.has(id) ? 'obsolete' : 'kept',
       );
-      await subscription.release([...ofSubscription(handles), ...kept]);
+      await subscription.release(kept);
       if (obsolete.length > 0) await subscription.ack(...obsolete);
     },
     stored: {
@@ -230,18 +238,18 @@ export function withStoredLetters(
       recordOf: ({ deadLetter }) => records.get(deadLetter.messageId)?.record,
       letterOf: ({ deadLetter }) => records.get(deadLetter.messageId),
       note: ({ deadLetter }, found) => void remember(deadLetter, found),
-      async retry(found, owner, copies) {
+      async retry(found, owner, copyTopic) {
         await extendBody(parts.payloads, found.record);
         const requested = await claimInOrder(found, () =>
           updateDeadLetter(parts, found, (current) => ({
             ...retryRequested(current),
             ...owner,
             batch: '',
-            topic: copies.topic || (current.record.topic ?? ''),
+            topic: copyTopic || (current.record.topic ?? ''),
           })),
         );
         if (typeof requested === 'string') return requested;
-        if (!copies.keepsCopy) obsoleteIds.add(found.id);
+        if (acksRetried) obsoleteIds.add(found.id);
         return undefined;
       },
       async end({ deadLetter: { messageId } }, isResolved) {

@@ -19,6 +19,10 @@ import {
 } from '../redrive/redrive.ts';
 import type { RedriveSelection } from '../redrive/scan.ts';
 import { createSendNext, type SendNext } from '../redrive/send-next.ts';
+import {
+  isTopicOfFunction,
+  subscriptionOfDeadLetterTopic,
+} from '../subscriptions/decide-function.ts';
 import { createRunSearch } from './find-runs.ts';
 import { createRetryPlanner } from './redrive-retries.ts';
 
@@ -56,11 +60,19 @@ export async function runRedrive(
     keyOf: (info, name) => keyUnderRule(info, name === consumer ? keyOf : undefined),
     hasDatabase: context.storesDeadLetters,
   });
+  const hasStore = await context.storesDeadLetters().catch(() => false);
+  const mayRetry = hasStore && request.as === 'accept-new' && request.topic === undefined;
+  // A function's alert watches the copy, and the function acks it once the retry has succeeded.
+  const keepsCopy =
+    mayRetry &&
+    subscriptionOfDeadLetterTopic(deadLetterTopic ?? '') !== undefined &&
+    isTopicOfFunction(deadLetterTopic ?? '', await context.registry());
   const withStore = async () => {
     const letters = await letterStorePartsOf(context);
     const deadLetters = withStoredLetters(letters, request.deadLetters, {
       topic,
       isLooking: request.dryRun,
+      acksRetried: mayRetry && !keepsCopy,
       markDiscarded:
         request.as === 'keep-old'
           ? createDiscardMarks(
@@ -71,7 +83,6 @@ export async function runRedrive(
     });
     return { deadLetters, stored: deadLetters.stored };
   };
-  const hasStore = await context.storesDeadLetters().catch(() => false);
   const { deadLetters, stored } = hasStore ? await withStore() : { ...request, stored: undefined };
   const pull: typeof deadLetters.pull = async (maxMessages) => {
     const pulled = await deadLetters.pull(maxMessages);
@@ -79,11 +90,12 @@ export async function runRedrive(
     return pulled;
   };
   const planRetry =
-    stored && request.as === 'accept-new' && request.topic === undefined
+    stored && mayRetry
       ? await createRetryPlanner(context, {
           stored,
           findRuns: parts.findRuns,
           topic: deadLetterTopic ?? '',
+          keepsCopy,
           dryRun: request.dryRun,
         })
       : undefined;

@@ -101,12 +101,15 @@ test('only the copies of resolved dead letters leave the subscription that the a
   expect(waiting()).toEqual(['broken', 'forwarded']);
 });
 
-test('a redrive without --consumer delivers a refused message with an ordering key', async () => {
-  const { publish, keys } = await route((_, earlier) => (earlier === 0 ? 422 : 204));
+test("a redrive runs a function's refused message as a retry, and its copy stays until that has succeeded", async () => {
+  const { publish, keys, sweep } = await route((_, earlier) => (earlier === 0 ? 422 : 204));
   await publish('refused', {}, 'order');
   await expect.poll(() => backlog('billing')).toBe(0);
-  await command('redrive', '--subscription', letters, '--as', 'accept-new');
-  await expect.poll(keys).toEqual(['refused', 'refused']);
+  const [, output] = await command('redrive', '--subscription', letters, '--as', 'accept-new');
+  expect(output).toMatch(/as a retry in billing.*"accepted":1,"kept":0,"left":0/s);
+  expect(backlog(letters)).toBeGreaterThan(0);
+  await expect.poll(async () => (await sweep()) && backlog(letters)).toBe(0);
+  expect(keys()).toEqual(['refused', 'refused']);
 });
 
 test('a pause fails for push endpoints that do not follow it, and doctor expects no keys of the delay function', async () => {

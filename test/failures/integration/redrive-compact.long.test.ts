@@ -10,7 +10,7 @@ import { connections, recorder } from '../../support/setups/connected.ts';
 const { connectedAnew, waitingKeys, emulator } = connections();
 
 test.each([false, true])(
-  'a redrive in a compact stream runs only where it was given up; transaction: %s',
+  'a redrive to the topic of a compact stream runs only where it was given up; transaction: %s',
   async (transaction) => {
     const ptk = await connectedAnew({ numbering: 'compact' });
     const [billing, shipping] = [recorder(), recorder()];
@@ -43,6 +43,7 @@ test.each([false, true])(
       deadLetters,
       messageIds: new Set<string>(),
       limit: 1,
+      topic: 'orders',
       dryRun: false,
       consumer: '',
       keyOf: undefined,

@@ -29,10 +29,13 @@ const publishPlain = (ptk: Toolkit, text: string, attributes: Record<string, str
 
 const numbered = (seq: number) => ({ 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': `${seq}` });
 
+const republish = (subscription: string, ...flags: string[]) =>
+  acceptNew(environment(), subscription, '--topic', 'orders', ...flags);
+
 async function redriveOne(ptk: Toolkit, subscription = 'dead-letters') {
-  expect(
-    await acceptNew(environment(), subscription, '--limit', '1', '--consumer', 'billing'),
-  ).toContain('"accepted":1');
+  expect(await republish(subscription, '--limit', '1', '--consumer', 'billing')).toContain(
+    '"accepted":1',
+  );
   await ptk.settled();
 }
 
@@ -93,7 +96,7 @@ test("a redrive of a message without a key that Pub/Sub's policy forwarded is a 
   await Promise.all([publishPlain(ptk, 'a'), publishPlain(ptk, 'b')]);
   await expect.poll(() => waitingKeys('forwarded')).toEqual([undefined, undefined]);
   billing.failing = [];
-  await acceptNew(environment(), 'forwarded', '--limit', '2');
+  await republish('forwarded', '--limit', '2');
   await ptk.settled();
   expect([billing.handled.sort(), mail.handled.sort()]).toEqual([
     ['a', 'b'],
@@ -116,7 +119,7 @@ test.each([
     await expect.poll(() => billing.handled).toEqual(['a', 'c']);
     await expect.poll(() => ptk.streams.status('mail', 's')).toMatchObject({ state: 'blocked' });
     billing.failing = [];
-    await acceptNew(environment(), 'dead-letters', '--limit', '1', '--consumer', 'billing');
+    await republish('dead-letters', '--limit', '1', '--consumer', 'billing');
     await expect.poll(() => billing.handled).toEqual(['a', 'c', 'b']);
     await expect.poll(() => backlog('mail') + backlog('audit')).toBe(0);
     mail.failing = [];

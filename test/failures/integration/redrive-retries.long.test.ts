@@ -193,6 +193,7 @@ test.each(ordered)(
       all.redrive({ deadLetters }),
     ]);
     expect([all.handled, one.accepted + other.accepted]).toEqual([texts, 3]);
+    expect(letters.kept()).toEqual([]);
   },
 );
 

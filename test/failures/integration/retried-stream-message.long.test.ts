@@ -59,7 +59,7 @@ test('a handled message that fails in a replay and is discarded is not called de
 test('the former sequence number of a redriven message is not done while the message runs', async () => {
   const { ptk, failing, wait } = await afterIncident(stream);
   failing.add('b');
-  await acceptNew(environment(), 'dead-letters', '--reason', 'refused');
+  await acceptNew(environment(), 'dead-letters', '--topic', 'events');
   await wait();
   await storedIn(ptk, 'dedup').update({ state: 'running' }, recordId);
   expect(await causes()).toEqual(['discarded', 'handler-failed']);
