@@ -46,7 +46,7 @@ export function createPublicationSearch(context: RuntimeContext) {
     if (!found && !isAlone && !hasOwnKey(info))
       warnOnce(
         context.log,
-        'other subscribers of the topic may handle some messages again, because those messages have no ptk-key and their original ids are not known; `dead-letters import` and `dead-letters retry` usually reach only the consumer that gave a message up',
+        'other subscribers of the topic may handle some messages again, because those messages have no ptk-key and their original ids are not known',
         { subscription: shortName(info.source) },
       );
     return found;

@@ -152,8 +152,11 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   // Each dead letter is stored before it waits for its turn, so that a concurrent or later redrive
   // finds it although this one holds its copy.
   const prepare = async ({ info }: Pulled) => {
-    const reason = as === 'accept-new' ? parts.unnamedReasonOf?.(info) : undefined;
-    if (reason === undefined) return parts.planRetry?.(info);
+    if (as === 'keep-old') return undefined;
+    const retry = parts.unnamedReasonOf?.(info) ? undefined : await parts.planRetry?.(info);
+    // The plan may have found a record with another reason.
+    const reason = parts.unnamedReasonOf?.(info);
+    if (reason === undefined) return retry;
     return async () =>
       left(`its retry can repeat an effect; --reason ${reason} or --message-id retries it`);
   };

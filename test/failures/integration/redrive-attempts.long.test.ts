@@ -17,7 +17,7 @@ test.each([
   ['that is only on the topic', {}, { consumer: 'payments' }, 'deleted'],
   ['in a stream', inStream, { fifo: { onPoison: 'deadLetter' } }, 'stored'],
   ['in a replayed stream', inStream, { fifo: { onPoison: 'deadLetter' } }, 'replayed'],
-] as const)('a redriven message %s gets all its attempts', async (_, order, options, state) => {
+] as const)('a republished message %s gets all its attempts', async (_, order, options, state) => {
   const ptk = await connectedAnew();
   shortenWaitForSeek();
   await ptk.pubsub.createTopic('orders');
@@ -44,7 +44,7 @@ test.each([
   if (state === 'deleted') await storedIn(ptk, 'dead-letters').clear();
 
   failures = 2;
-  expect(await acceptNew(environment(), 'dead-letters', '--reason', 'attempts')).toContain(
+  expect(await acceptNew(environment(), 'dead-letters', '--topic', 'orders')).toContain(
     '"accepted":1',
   );
   await start();

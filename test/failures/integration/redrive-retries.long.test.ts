@@ -237,3 +237,22 @@ test('a redrive retries a conflict only if its reason is named, even if the copy
   await redrive({ reasons: ['conflict'], isChosen: ({ reason }) => reason === 'conflict' });
   expect(handled).toEqual(['b', 'a']);
 });
+
+test("the duplicate of a conflict from Pub/Sub's policy does not retry that conflict", async () => {
+  const { ptk, handled, letters, idle, redrive } = await shop();
+  const attributes = { 'ptk-key': 'k' };
+  for (const text of ['a', 'b']) {
+    await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
+    await idle();
+  }
+  const ofPolicy = {
+    ...policyAttributes,
+    CloudPubSubDeadLetterSourceSubscription: 'billing',
+    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
+  };
+  await letters.topic.publish('', [
+    { data: Buffer.from('b'), attributes: { ...attributes, ...ofPolicy } },
+  ]);
+  const { told } = await redrive({ reasons: ['deliveries'] });
+  expect([told, handled]).toEqual([[expect.stringContaining('--reason conflict')], ['a']]);
+});
