@@ -102,6 +102,7 @@ async function actInConsole(environment: Environment, { messageId }: Letter): Pr
     as: 'accept-new',
     subscription: letters,
     ids: messageId,
+    topic: 'orders',
   };
   expect((await fetchPage(`${url}dead-letters`, {}, redrive)).markup).toContain(
     '1 letter sent again',
