@@ -106,7 +106,6 @@ export async function runRedrive(
           keyOf: consumer ? keyOfSetting(DEDUP_KEY) : undefined,
           deadLetterTopic: setup?.topic,
           isOnlyPulled: setup?.isFiltered,
-          reasons: choice.reasons,
           namesUnhandled: choice.keys.length > 0 || choice.reasons.includes('attempts'),
           report(info, outcome) {
             if (isSentAgain(outcome)) noteOrder(info);

@@ -4,7 +4,6 @@ import { textOf } from '../../shared/core/errors.ts';
 import { memoized } from '../../shared/core/lazy.ts';
 import { documentId, hash, type KeyOf } from '../../shared/core/message.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
-import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import { type DeadLetterInfo, keyOfDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import { createDiscardMarks } from '../dead-letters/discarded.ts';
 import { withStoredLetters } from '../dead-letters/redriven.ts';
@@ -39,8 +38,6 @@ export type RedriveRequest = RedriveSelection &
     readonly deadLetterTopic?: string | undefined;
     /** Leaves out the stored dead letters that have no copy on the subscription. */
     readonly isOnlyPulled?: boolean | undefined;
-    /** The reasons by which the operator has selected dead letters. */
-    readonly reasons?: readonly string[];
   };
 
 /**
@@ -51,7 +48,7 @@ export async function runRedrive(
   context: RuntimeContext,
   given: RedriveRequest,
 ): Promise<RedriveCounts> {
-  const { consumer, keyOf, deadLetterTopic, isOnlyPulled, reasons = [], ...request } = given;
+  const { consumer, keyOf, deadLetterTopic, isOnlyPulled, ...request } = given;
   const topic = isOnlyPulled ? undefined : deadLetterTopic;
   const parts = await redrivePartsOf(context, consumer, keyOf);
   const { objectionTo, notePulled, remainingSteps } = createDiversionCheck(context, {
@@ -106,13 +103,6 @@ export async function runRedrive(
     stored,
     objectionTo,
     planRetry,
-    unnamedReasonOf: (info) =>
-      [stored?.recordOf(info)?.reason ?? [], info.reason]
-        .flat()
-        .find(
-          (one) =>
-            repeatOf(one) !== undefined && request.messageIds.size === 0 && !reasons.includes(one),
-        ),
   });
   for (const step of remainingSteps()) context.log.warn({}, step);
   return counts;

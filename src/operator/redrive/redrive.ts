@@ -100,8 +100,6 @@ export type RedriveParts = RedriveSelection & {
   readonly openPayloads?: () => Promise<PayloadStore>;
   readonly stored?: StoredLetters | undefined;
   readonly planRetry?: PlanRetry | undefined;
-  /** The dead letter's reason, if its retry repeats an effect and the operator has not named it. */
-  readonly unnamedReasonOf?: (info: DeadLetterInfo) => string | undefined;
   /** The project of a `topic` that is given by its short name. */
   readonly projectId?: string;
   /** Looks for the id of a message whose dead letter has lost that id. */
@@ -152,15 +150,7 @@ export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   const counts = { accepted: 0, kept: 0, dropped: 0, copies: 0 };
   // Each dead letter is stored before it waits for its turn, so that a concurrent or later redrive
   // finds it although this one holds its copy.
-  const prepare = async ({ info }: Pulled) => {
-    if (as === 'keep-old') return undefined;
-    const retry = parts.unnamedReasonOf?.(info) ? undefined : await parts.planRetry?.(info);
-    // The plan may have found a record with another reason.
-    const reason = parts.unnamedReasonOf?.(info);
-    if (reason === undefined) return retry;
-    return async () =>
-      left(`its retry can repeat an effect; --reason ${reason} or --message-id retries it`);
-  };
+  const prepare = async ({ info }: Pulled) => parts.planRetry?.(info);
   const nacked = await forEachDeadLetter(
     parts,
     async (pulled, retry) => {

@@ -95,15 +95,11 @@ const limitOne = ['--limit', '1'];
 
 test('redrive --as accept-new runs the conflicting message once, and a copy of the old one is a duplicate', async () => {
   const { ran, verdicts, dead, publish } = await withConflict('accepted');
-  expect((await asked('--subscription', dead, '--as', 'accept-new', ...limitOne))[1]).toMatch(
-    /left: its retry can repeat an effect; --reason conflict or --message-id retries it$/,
-  );
   const [, row, counts] = await asked(
     '--subscription',
     dead,
     '--as',
     'accept-new',
-    '--reason=conflict',
     '--dry-run',
     ...limitOne,
   );
@@ -116,7 +112,6 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
     subscription,
     '--as',
     'accept-new',
-    '--reason=conflict',
     ...limitOne,
   );
   expect([code, errors]).toEqual([0, expect.stringMatching(onlyPlace)]);

@@ -59,7 +59,7 @@ test('a redrive does not send a message that an earlier replay has handled', asy
   await publish('d');
   await replay(fromMs);
   await reopen();
-  expect(await acceptNew(environment(), 'dead-letters', '--reason', 'refused')).toContain(
+  expect(await acceptNew(environment(), 'dead-letters', '--topic', 'events')).toContain(
     'a replay has handled it',
   );
   await wait(minute);

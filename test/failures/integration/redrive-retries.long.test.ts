@@ -221,7 +221,7 @@ test('a dead letter whose retry has failed is found by the next redrive', async 
   expect([(await redrive()).told, handled]).toEqual([[retried], ['a']]);
 });
 
-test('a redrive retries a conflict only if its reason is named, even if the copy has another reason', async () => {
+test('a redrive accepts a conflict, even if the copy has another reason', async () => {
   const { ptk, handled, idle, fail, redrive } = await shop();
   await fail(['a']);
   await ptk.pubsub
@@ -231,28 +231,6 @@ test('a redrive retries a conflict only if its reason is named, even if the copy
   await ptk.deadLetters.retry({ consumer: 'billing' });
   await idle();
   expect(await ptk.deadLetters.count({ reason: 'conflict' })).toBe(1);
-  for (const more of [{}, { topic: 'orders' }])
-    expect((await redrive(more)).told).toEqual([expect.stringContaining('--reason conflict')]);
-  expect(handled).toEqual(['b']);
-  await redrive({ reasons: ['conflict'], isChosen: ({ reason }) => reason === 'conflict' });
+  await redrive();
   expect(handled).toEqual(['b', 'a']);
-});
-
-test("the duplicate of a conflict from Pub/Sub's policy does not retry that conflict", async () => {
-  const { ptk, handled, letters, idle, redrive } = await shop();
-  const attributes = { 'ptk-key': 'k' };
-  for (const text of ['a', 'b']) {
-    await ptk.pubsub.topic('orders').publishMessage({ data: Buffer.from(text), attributes });
-    await idle();
-  }
-  const ofPolicy = {
-    ...policyAttributes,
-    CloudPubSubDeadLetterSourceSubscription: 'billing',
-    CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
-  };
-  await letters.topic.publish('', [
-    { data: Buffer.from('b'), attributes: { ...attributes, ...ofPolicy } },
-  ]);
-  const { told } = await redrive({ reasons: ['deliveries'] });
-  expect([told, handled]).toEqual([[expect.stringContaining('--reason conflict')], ['a']]);
 });

@@ -188,7 +188,6 @@ async function redriveFrom(world: World, name: string, atMs: number): Promise<ne
         keyOf: undefined,
         as: 'accept-new',
         topic: topics.orders,
-        reasons: ['conflict', 'abandoned'],
         dryRun: false,
         messageIds: new Set(),
         limit: Number.POSITIVE_INFINITY,

@@ -28,7 +28,6 @@ export type Order =
   | {
       readonly kind: 'redrive';
       readonly consumer: string;
-      readonly reasons: readonly string[];
       readonly topic: string | undefined;
     }
   | { readonly kind: 'replay'; readonly fromMs: number }
@@ -157,7 +156,6 @@ function performing(world: World, order: Order, command: Command): Give {
           limit: Number.POSITIVE_INFINITY,
           deadLetters: lettersFor(world, machine),
           deadLetterTopic: topics.dead,
-          reasons: order.reasons,
           topic: order.topic,
           report({ deadLetter }, fate) {
             const id = idIn(deadLetter.message.data);

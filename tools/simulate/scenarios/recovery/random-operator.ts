@@ -35,7 +35,6 @@ function orderOf(world: World, { kind, stream: given }: Act, { pick, below }: Ch
       return {
         kind,
         consumer: pick('', '', subscriptionName),
-        reasons: pick([], ['conflict'], ['conflict']),
         topic: pick(undefined, undefined, topics.orders),
       };
     case 'retryNow': {
