@@ -108,15 +108,9 @@ async function importOne(
     (await findRecord(parts, info.deadLetter)) ??
     (mayBeCopy ? await findUnmarked(parts, info) : undefined);
   if (!found) {
-    const id = importIdOf(info.deadLetter);
-    const open = await recordOf(parts, request, id, info);
-    const isHandled =
-      !request.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
-    const record = isHandled || (await isErased(open)) ? closed(open) : open;
-    const put = await settledPut(parts, id, record, 'absent', record.keepMs);
-    if (put.kind === 'applied') return record.state === 'dead' ? 'imported' : 'known';
-    await removeUnattached(parts.payloads, open.message, put.current?.record);
-    return put.current ? 'known' : 'left';
+    const { record, put } = await storeImported(parts, request, info, isErased);
+    if (put.kind !== 'applied') return put.current ? 'known' : 'left';
+    return record.state === 'dead' ? 'imported' : 'known';
   }
   if (!isReadable(found.record)) return 'left';
   if (found.record.state === 'closed' || found.record.topic === topic) return 'known';
@@ -126,22 +120,58 @@ async function importOne(
     : 'left';
 }
 
+type RecordRules = Pick<ImportRequest, 'topic' | 'keepMs' | 'consumerOf' | 'runsDuplicates'>;
+
+/** Creates the record of a dead letter from a topic: closed if its message is handled or erased. */
+export async function storeImported(
+  parts: DeadLetterParts,
+  rules: RecordRules,
+  info: DeadLetterInfo,
+  isErased: IsErased,
+) {
+  const id = importIdOf(info.deadLetter);
+  const open = await recordOf(parts, rules, id, info);
+  const isHandled =
+    !rules.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
+  const record = isHandled || (await isErased(open)) ? closed(open) : open;
+  const put = await settledPut(parts, id, record, 'absent', record.keepMs);
+  if (put.kind !== 'applied')
+    await removeUnattached(parts.payloads, open.message, put.current?.record);
+  return { record, put };
+}
+
 /** No subscription has a longer name. */
 const longestName = 255;
 
+/** The fields of an imported record that say whose dead letter it is, and why. */
+export const originOf = (
+  { source, reason, detail, evidence, sequenceRef }: DeadLetterInfo,
+  consumerOf: ImportRequest['consumerOf'],
+) => ({
+  consumer: evidence?.consumer ?? consumerOf(source),
+  subscription: isSubscription(source)
+    ? shortName(source).slice(0, longestName).toWellFormed()
+    : '',
+  stream: sequenceRef?.stream ?? '',
+  reason,
+  detail: storedDetail(detail),
+  imported: true,
+});
+
 async function recordOf(
   parts: DeadLetterParts,
-  request: ImportRequest,
+  request: RecordRules,
   id: string,
   info: DeadLetterInfo,
 ): Promise<DeadLetterRecord> {
   const { topic, keepMs } = request;
-  const { deadLetter, source, reason, evidence, sequenceRef } = info;
-  const { stream = '', epoch = 0, sequence: seq = 0 } = sequenceRef ?? {};
+  const { deadLetter, source, evidence, sequenceRef } = info;
+  const origin = originOf(info, request.consumerOf);
+  const { epoch = 0, sequence: seq = 0 } = sequenceRef ?? {};
   const nowMs = parts.system.clock.nowMs();
   const deadAtMs = deadLetter.publishTimeMs ?? nowMs;
   const keyed = {
-    consumer: evidence?.consumer ?? request.consumerOf(source),
+    consumer: origin.consumer,
     key: info.key || info.originId,
     round: evidence?.round ?? 0,
   };
@@ -158,15 +188,10 @@ async function recordOf(
     opId,
     leaseMs: 0,
     state: 'dead',
+    ...origin,
     ...keyed,
-    stream,
     epoch,
     seq,
-    subscription: isSubscription(source)
-      ? shortName(source).slice(0, longestName).toWellFormed()
-      : '',
-    reason,
-    detail: storedDetail(info.detail),
     attempts: info.attempts ?? runs?.attempts ?? 0,
     failure: runs?.failure ?? null,
     firstDeadAtMs: deadAtMs,
@@ -176,7 +201,6 @@ async function recordOf(
     dueAtMs: 0,
     keepMs,
     topic,
-    imported: true,
     batch: '',
     message: await storeMessage(parts.payloads, bodyIdOf('dead', id, opId), message),
   };

@@ -2,15 +2,16 @@ import { errorCodeOf, rethrowUnless, textOf } from '../../shared/core/errors.ts'
 import { memoized } from '../../shared/core/lazy.ts';
 import {
   attribute,
+  dataFingerprintOf,
   type FirstPublication,
   fullTopicName,
   type OutgoingMessage,
 } from '../../shared/core/message.ts';
 import type { Log, PayloadStore, Publisher, RecordStore, System } from '../../shared/core/ports.ts';
-import { settledGet, settledPut, versionOrAbsent } from '../../shared/core/records.ts';
+import { recordRerun } from '../../shared/dedup/accepted.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { createIdempotent } from '../../shared/dedup/idempotent.ts';
-import { decideRerun, type Redrive } from '../../shared/dedup/redrive.ts';
+import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import {
   type DeadLetterInfo,
@@ -53,6 +54,8 @@ interface FoundRuns {
   readonly recordIds: readonly string[];
   /** Whether a replay has handled the message, in which case a republished copy might run again. */
   readonly isHandled: boolean;
+  /** Whether the consumer has handled the message. */
+  readonly isDuplicate?: boolean;
   /** Whether another message seems to have finished the key. */
   readonly isConflict: boolean;
   /** Whether the message's stream no longer waits for its sequence number. */
@@ -60,6 +63,14 @@ interface FoundRuns {
 }
 
 export type FindRuns = (info: DeadLetterInfo, stored?: DeadLetterRecord) => Promise<FoundRuns>;
+
+/**
+ * Stores a dead letter if a worker can run its stored retry.
+ * @returns a function that requests that retry; `undefined` if the message must be published again
+ */
+export type PlanRetry = (
+  info: DeadLetterInfo,
+) => Promise<(() => Promise<RedriveOutcome>) | undefined>;
 
 export type RedriveParts = RedriveSelection & {
   readonly store: RecordStore<DedupRecord>;
@@ -88,6 +99,7 @@ export type RedriveParts = RedriveSelection & {
   /** Opens the store that holds large delayed messages. */
   readonly openPayloads?: () => Promise<PayloadStore>;
   readonly stored?: StoredLetters | undefined;
+  readonly planRetry?: PlanRetry | undefined;
   /** The project of a `topic` that is given by its short name. */
   readonly projectId?: string;
   /** Looks for the id of a message whose dead letter has lost that id. */
@@ -110,8 +122,16 @@ export type RedriveCounts = {
 /** `isPublished`: the dead letter stays although its message is published. */
 type Left = { readonly kind: 'left'; readonly why: string; readonly isPublished?: true };
 /** `run`: the message is to run again. `note`: extra information for the operator. */
-type RedriveOutcome =
-  { readonly kind: 'run' | 'settled'; readonly note?: string | undefined } | Left;
+export type RedriveOutcome =
+  | {
+      readonly kind: 'run' | 'settled';
+      readonly note?: string | undefined;
+      /** The subscription that runs it as a stored retry. */
+      readonly retryIn?: string;
+      /** Its copy stays on the subscription until that retry has succeeded. */
+      readonly keepsCopy?: boolean;
+    }
+  | Left;
 
 const storeTimeoutMs = 10_000;
 const conflictNote =
@@ -119,29 +139,39 @@ const conflictNote =
 const left = (why: string): Left => ({ kind: 'left', why });
 
 /**
- * Resolves dead letters: writes the record, publishes the message, then acks. Safe to interrupt at
- * any point and run again: the record stores the decision, and a message published twice is
- * deduplicated.
+ * Resolves dead letters: requests a stored retry, or writes the dedup record and publishes the
+ * message, and then acks. Safe to interrupt at any point and run again: a record stores the
+ * decision, and a message published twice is deduplicated.
  * @throws STORE_UNAVAILABLE, SERVICE_UNAVAILABLE; unresolved dead letters are nacked
  */
 export async function redrive(parts: RedriveParts): Promise<RedriveCounts> {
   const { as, dryRun, report, stored } = parts;
   const decide = as === 'keep-old' ? keepOld(parts) : acceptNew(parts);
-  const counts = { accepted: 0, kept: 0, dropped: 0 };
-  const nacked = await forEachDeadLetter(parts, async (pulled) => {
-    const outcome = await decide(pulled).catch(async (error: unknown) => {
-      await stored?.end(pulled.info, false).catch(() => {});
-      throw error;
-    });
-    await stored?.end(pulled.info, outcome.kind !== 'left');
-    report(pulled.info, formatOutcome(outcome, parts));
-    const isDecided = outcome.kind !== 'left' && !dryRun;
-    if (isDecided || (outcome.kind === 'left' && outcome.isPublished && !dryRun))
-      counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] += 1;
-    return isDecided;
-  });
-  const { accepted, kept, dropped } = counts;
-  return { accepted, kept, left: nacked, ...(dropped > 0 && { dropped }) };
+  const counts = { accepted: 0, kept: 0, dropped: 0, copies: 0 };
+  // Each dead letter is stored before it waits for its turn, so that a concurrent or later redrive
+  // finds it although this one holds its copy.
+  const prepare = async ({ info }: Pulled) => parts.planRetry?.(info);
+  const nacked = await forEachDeadLetter(
+    parts,
+    async (pulled, retry) => {
+      const outcome = await decide({ ...pulled, retry }).catch(async (error: unknown) => {
+        await stored?.end(pulled.info, false).catch(() => {});
+        throw error;
+      });
+      await stored?.end(pulled.info, outcome.kind !== 'left');
+      report(pulled.info, formatOutcome(outcome, parts));
+      const isDecided = outcome.kind !== 'left' && !dryRun;
+      if (isDecided || (outcome.kind === 'left' && outcome.isPublished && !dryRun))
+        counts[as === 'accept-new' ? 'accepted' : isUnhandled(pulled.info) ? 'dropped' : 'kept'] +=
+          1;
+      if (!isDecided || !outcome.keepsCopy) return isDecided;
+      counts.copies += 1;
+      return false;
+    },
+    prepare,
+  );
+  const { accepted, kept, dropped, copies } = counts;
+  return { accepted, kept, left: nacked - copies, ...(dropped > 0 && { dropped }) };
 }
 
 /** Every attempt failed, so there is no earlier result to keep under the key. */
@@ -154,11 +184,17 @@ function formatOutcome(outcome: RedriveOutcome, { as, dryRun }: RedriveParts): s
       : `left: ${outcome.why}`;
   const word = as === 'accept-new' ? 'accepted' : 'dropped';
   const note = outcome.note === undefined ? '' : `, ${outcome.note}`;
-  return dryRun ? `would be ${word}` : word + note;
+  const route = outcome.retryIn === undefined ? '' : `, as a retry in ${outcome.retryIn}`;
+  return dryRun ? `would be ${word}${route}` : word + route + note;
 }
 
-/** `letter` is the dead letter's record, if the caller holds that record itself. */
-type Decide = (pulled: Pulled & { readonly letter?: DeadLetterRecord }) => Promise<RedriveOutcome>;
+type Decide = (
+  pulled: Pulled & {
+    /** The dead letter's record, if the caller holds that record itself. */
+    readonly letter?: DeadLetterRecord;
+    readonly retry?: Awaited<ReturnType<PlanRetry>>;
+  },
+) => Promise<RedriveOutcome>;
 
 const keepOld =
   (parts: RedriveParts): Decide =>
@@ -181,7 +217,7 @@ export type AcceptParts = Omit<
 };
 
 /**
- * Publishes dead letters again, one for each call. Of several contents under one key it accepts
+ * Runs dead letters again, one for each call. Of several contents under one key it accepts
  * only the first.
  */
 export function acceptNew(parts: AcceptParts): Decide {
@@ -190,10 +226,10 @@ export function acceptNew(parts: AcceptParts): Decide {
     { readonly fingerprint: string | undefined; readonly pull: number }
   >();
   const topicOf = createTopicOf(parts);
-  return async ({ info: pulled, pull, letter }) => {
-    const info = await withTaskMessage(pulled, parts.openPayloads);
+  return async ({ info: pulled, pull, letter, retry }) => {
+    const info = retry ? pulled : await withTaskMessage(pulled, parts.openPayloads);
     if (typeof info === 'string') return left(info);
-    const unsendable = whyUnsendable(info);
+    const unsendable = retry ? undefined : whyUnsendable(info);
     if (unsendable !== undefined) return left(unsendable);
     const fingerprint = info.evidence?.fingerprint;
     const identity = info.documentId ?? `${info.source} ${info.key || info.originId}`;
@@ -204,6 +240,11 @@ export function acceptNew(parts: AcceptParts): Decide {
       return left('another dead letter with this key was accepted just now');
     if (before && before.pull < pull)
       return left('it was sent again just now, and is a dead letter once more');
+    if (retry) {
+      const requested = await retry();
+      if (requested.kind !== 'left') accepted.set(identity, { fingerprint, pull });
+      return requested;
+    }
     const topic = parts.topic ?? (await topicOf(info));
     if (typeof topic !== 'string') return topic;
     const objection = await parts.objectionTo?.(info, topic);
@@ -385,31 +426,25 @@ async function recordDecision(
 
 async function writeDecision(
   { store, system, as, dryRun }: AcceptParts,
-  { reason, evidence }: DeadLetterInfo,
+  { reason, evidence, deadLetter }: DeadLetterInfo,
   documentId: string,
 ): Promise<RedriveOutcome> {
-  const parts = { store, system, storeTimeoutMs };
-  for (;;) {
-    const current = await settledGet(parts, documentId);
-    const runId = system.randomId();
-    const decision = decideRerun(current, { reason, ...evidence }, { runId, as });
-    switch (decision.kind) {
-      case 'publish':
-        return { kind: 'run' };
-      case 'settled':
-        return decision;
-      case 'busy':
-        return left(
-          `busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`,
-        );
-      case 'unreadable':
-        return left(`its dedup record is unreadable: ${decision.found}`);
-    }
-    const verdict: RedriveOutcome = { kind: decision.runs ? 'run' : 'settled' };
-    if (dryRun) return verdict;
-    const { write } = decision;
-    const expected = versionOrAbsent(current);
-    const put = await settledPut(parts, documentId, write, expected, write.ttlMs);
-    if (put.kind === 'applied') return verdict;
+  const decision = await recordRerun(
+    { store, system, storeTimeoutMs },
+    documentId,
+    { reason, content: evidence, stored: evidence?.stored },
+    { as, dryRun, content: { fingerprint: dataFingerprintOf(deadLetter.message) } },
+  );
+  switch (decision.kind) {
+    case 'publish':
+      return { kind: 'run' };
+    case 'settled':
+      return decision;
+    case 'busy':
+      return left(
+        `busy, a run holds the key for up to ${Math.ceil(decision.retryAfterMs / 1000)} s`,
+      );
+    case 'unreadable':
+      return left(`its dedup record is unreadable: ${decision.found}`);
   }
 }

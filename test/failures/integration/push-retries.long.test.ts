@@ -47,7 +47,7 @@ const wakers: [string, ConnectOptions][] = [
 ];
 
 test.each(wakers)(
-  "with %s, a failing message is acked, and keeps its subscription's attempt limit and dead-letter topic",
+  "with %s, a failing message is acked, outlasts its subscription's attempt limit, and reaches the configured topic",
   async (_, options) => {
     const attempts: unknown[] = [];
     const counts: unknown[] = [];
@@ -59,32 +59,33 @@ test.each(wakers)(
     const { ptk, statuses, nackWarnings } = await service(fail, {
       ...options,
       deadLetterTopic: 'configured',
-    });
+    }, { retry: { attempts: 6, minMs: 1, maxMs: 1 } });
     await ptk.publish('orders', { key: 'a', text: 'a' });
-    await expect.poll(() => waitingKeys('of-policy'), { interval: 100 }).toEqual(['a']);
-    expect({
-      attempts,
-      statuses,
-      other: waitingKeys('configured'),
-      warned: nackWarnings(),
-    }).toEqual({ attempts: [1, 2, 3, 4, 5], statuses: [204], other: [], warned: [] });
+    await expect.poll(() => waitingKeys('configured'), { interval: 100 }).toEqual(['a']);
+    expect({ attempts, statuses, other: waitingKeys('of-policy'), warned: nackWarnings() }).toEqual({
+      attempts: [1, 2, 3, 4, 5, 6],
+      statuses: [204],
+      other: [],
+      warned: [],
+    });
+    // Retries that run from the database still get a `deliveryAttempt`.
+    expect(counts).toEqual(attempts);
 
-    // Retries that run from the database still get a `deliveryAttempt`, and their dead letter has
-    // the attributes that Pub/Sub's own policy would add.
-    const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('of-policy').name);
+    // `dead-letters import` recognizes this message as the copy of a stored dead letter and skips
+    // it, unless Pub/Sub has dead-lettered the message again. 0.7.0 marked its own such attributes.
+    const [letter] = emulator().pubsub.messages(ptk.pubsub.subscription('configured').name);
     const attributes = letter?.message.attributes ?? {};
-    expect(counts).toEqual([1, 2, 3, 4, 5]);
-    expect(attributes).toMatchObject({
-      'ptk-dead-reason': 'attempts',
+    const again = {
+      ...attributes,
       CloudPubSubDeadLetterSourceDeliveryCount: '5',
       CloudPubSubDeadLetterSourceSubscription: 'shipping',
-      CloudPubSubDeadLetterSourceSubscriptionProject: ptk.projectId,
-      CloudPubSubDeadLetterSourceTopicPublishTime: attributes['ptk-origin-time'],
-    });
-    // `dead-letters import` recognizes this message as the copy of a stored dead letter and skips
-    // it, unless Pub/Sub has dead-lettered the message again from another subscription.
-    const again = { ...attributes, CloudPubSubDeadLetterSourceSubscription: 'of-policy' };
-    expect([attributes, again].map(recordIdOfCopy)).toEqual([expect.any(String), undefined]);
+    };
+    const marked = { ...again, 'ptk-dead-policy': 'shipping ' };
+    expect([attributes, again, marked].map(recordIdOfCopy)).toEqual([
+      expect.any(String),
+      undefined,
+      expect.any(String),
+    ]);
   },
 );
 

@@ -65,14 +65,13 @@ export const exceptions = {
   frozenBeforeStart: 'A worker that was frozen acts on the directives from before the freeze',
   overruledCommand: 'A later command overrules a command',
   interruptedRedrive: 'A redrive does not publish what an interrupted redrive has published',
-  overtakenConflict: 'An accepted `conflict` returns if another message of its key runs first',
+  conflictInPreviousRelease: 'A worker of 0.7.0 does not know that a redriven `conflict` was accepted',
   lateDeadLetterWrite:
     'A worker that is still storing a dead letter lists it again until the message has run',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
   retryTakenByPolicy: "Pub/Sub's dead-letter policy takes a retried message before it runs",
   discardOfOneLetter: 'A discard leaves another dead letter of the same message',
-  replacedMessage: 'A replay leaves out a message that a retried dead letter has replaced',
   replayTakenByPolicy: "A replay leaves out a message that Pub/Sub's dead-letter policy takes",
   skipInReplay: 'A skip ends the search for the first replayed message',
   importedLetterStays: 'An imported dead letter stays listed after its message is handled',
@@ -82,7 +81,6 @@ export const exceptions = {
     'A message is offered for a retry if a fault has kept its effect from being recorded',
   awaitedLetter:
     'A stream needs the retry of a handled message that the dead-letter policy has taken',
-  replacedEarlier: 'Only the last replaced message of a key counts as handled',
   orderChangedByOther: 'A replay or another retry changes the order without a warning',
   renumberedByRedrive: 'The retry of a redriven message does not repeat the warning of the redrive',
   streamRetryInOutage: 'The retry of a stream waits for the database',

@@ -10,7 +10,6 @@ import {
   type LetterChange,
   mayBeRemoved,
   type Outcome,
-  replacementsOf,
   type Standing,
   sharingKey,
 } from './outcome.ts';
@@ -65,10 +64,6 @@ const stopsHandlers: Check = ({ standings, runs }, { isConfirmed, beganAtMs, end
 const attemptsSince = ({ attempts }: Outcome, id: string, fromMs: number) =>
   about(attempts, id).filter(({ beganAtMs }) => beganAtMs >= fromMs);
 
-/** A replay leaves out "a message that a retried dead letter has replaced" (docs/recover-from-a-bad-deployment.md). */
-const mayBeReplaced = (outcome: Outcome, id: string): boolean =>
-  replacementsOf(outcome, id).length > 0;
-
 /** Whether another command has affected a message, and may have done so after this command. */
 const isOverruled = (
   outcome: Outcome,
@@ -102,16 +97,6 @@ const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string):
         ({ atMs, seq }) => seq > 0 && atMs > beganAtMs && atMs < command.beganAtMs,
       ) &&
       attemptsSince(outcome, id, beganAtMs).length > 0,
-  );
-
-/** An accepted `conflict` opens its key for "the first message of that key to arrive" (docs/reference/failures.md). */
-const isOvertaken = (outcome: Outcome, command: Command, id: string, untilMs: number): boolean =>
-  sharingKey(outcome, id).some(
-    (other) =>
-      other !== id &&
-      attemptsSince(outcome, other, command.beganAtMs - outcome.plan.setup.leaseMs).some(
-        ({ beganAtMs }) => beganAtMs <= untilMs,
-      ),
   );
 
 /** While a command is slow, another command may hold the dead letter and then leave it as it was. */
@@ -165,10 +150,8 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
-  if (
-    death?.reason === 'conflict' &&
-    excused('overtakenConflict', isOvertaken(outcome, command, id, untilMs))
-  )
+  // A worker of the previous release does not find the record of an accepted conflict (docs/internals/formats.md).
+  if (death?.reason === 'conflict' && command.kind === 'redrive' && excused('conflictInPreviousRelease', outcome.plan.release !== undefined))
     return false;
   const isSameLetter = death && death.letterId === changes[released]?.letterId;
   if (isSameLetter && excused('lateDeadLetterWrite', runsDespiteLateWrite(outcome, command, id)))
@@ -250,11 +233,7 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
   if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
-  if (
-    attemptsSince(outcome, id, settledMs).length > 0 ||
-    excused('replacedMessage', mayBeReplaced(outcome, id))
-  )
-    return false;
+  if (attemptsSince(outcome, id, settledMs).length > 0) return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
   if (
     excused(

@@ -12,12 +12,15 @@ export function withDefaultPolicy<Given extends Plan>(plan: Given): Given {
   if (!first || !isBelow(0.2)) return plan;
   const { retry: _, ...rest } = first;
   const subscriber = { ...rest, hasNoOnPoison: isBelow(0.75) };
-  const kept = plan.items.slice(0, 4);
-  const streamed = kept.find(({ stream }) => stream);
-  const chosen = (isBelow(0.7) && streamed) || kept[below(kept.length)];
+  const isInStream = isBelow(0.6);
+  const kept = plan.items.slice(0, 4).map((item) => {
+    const { orderingKey: _, ...unordered } = item;
+    return isInStream && isBelow(0.8) ? { ...unordered, stream: 's' } : item;
+  });
+  const chosen = kept[below(kept.length)];
   const stepsOf = (item: Item): readonly Step[] => {
     if (item !== chosen) return item.steps[first.name]?.filter((one) => !('repeats' in one)) ?? [];
-    const kind = pick('fail', 'fail', 'crash', item.stream ? 'unreadable' : 'fail');
+    const kind = pick('fail', 'crash', item.stream ? 'unreadable' : 'fail');
     const more = kind === 'crash' ? 12 : pick(-1, 0, 2, 2);
     return Array.from({ length: limitOf(subscriber, item.stream) + more }, () => ({ kind }));
   };

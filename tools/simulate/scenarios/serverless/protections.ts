@@ -25,6 +25,7 @@ export const serverlessProtections: readonly Protection[] = [
     name: 'a guard stays unacked while only its redelivery would retry the parked head',
     bug: remove,
   },
+  { name: 'a failed message is stored only if something will run it', bug: setValue('wait') },
   { name: 'a pass runs retried dead letters', bug: force(false) },
   { name: 'a wake-up runs the relay', bug: force(false) },
   { name: 'a tick runs the relay', bug: rewrite('$_.pass()', 'Promise.resolve([])') },

@@ -47,7 +47,10 @@ const mostRequests = 10_000;
 const longestMs = 1_000 * day;
 
 /** One service that gets pushes, has CPU only during requests, and scales to zero. */
-export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
+export async function simulate(given: Plan, isTold = false): Promise<Outcome> {
+  // The previous release stores messages that only a tick runs.
+  const needsTicks = given.release && !isWoken(given.setup);
+  const plan = needsTicks ? { ...given, setup: { ...given.setup, hasTicks: true } } : given;
   const stage = createStage(plan, isTold);
   const { time, sinceMs, diceOf, tell, isDown, deliveryTrouble: trouble } = stage;
   const { subscribers, leaseMs: ackDeadlineMs, hidesAttempts, form, hasTicks } = plan.setup;
