@@ -8,7 +8,6 @@ import {
   recordIdOfCopy,
 } from '../../shared/failures/dead-letters/copies.ts';
 import { queueNameOf, retryRequested } from '../../shared/failures/dead-letters/decide.ts';
-import { extendBody, loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
 import type {
@@ -239,7 +238,6 @@ export function withStoredLetters(
       letterOf: ({ deadLetter }) => records.get(deadLetter.messageId),
       note: ({ deadLetter }, found) => void remember(deadLetter, found),
       async retry(found, owner, copyTopic) {
-        await extendBody(parts.payloads, found.record);
         const requested = await claimInOrder(found, () =>
           updateDeadLetter(parts, found, (current) => ({
             ...retryRequested(current),

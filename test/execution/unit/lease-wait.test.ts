@@ -48,7 +48,7 @@ function fleet(
     metadata,
     ...ofService,
   });
-  const ofConnection = hasDatabase ? {} : { store: memoryRecordStore(service) };
+  const ofConnection = hasDatabase ? {} : { store: memoryRecordStore<never>(service) };
   const handler = { ms: 3_600_000, fails: false, startsAtMs: [] as number[] };
   const handle = async () => {
     handler.startsAtMs.push(service.nowMs());

@@ -56,18 +56,24 @@ test.each(wakers)(
       attempts.push(attempt);
       throw new Error('down');
     };
-    const { ptk, statuses, nackWarnings } = await service(fail, {
-      ...options,
-      deadLetterTopic: 'configured',
-    }, { retry: { attempts: 6, minMs: 1, maxMs: 1 } });
+    const { ptk, statuses, nackWarnings } = await service(
+      fail,
+      {
+        ...options,
+        deadLetterTopic: 'configured',
+      },
+      { retry: { attempts: 6, minMs: 1, maxMs: 1 } },
+    );
     await ptk.publish('orders', { key: 'a', text: 'a' });
     await expect.poll(() => waitingKeys('configured'), { interval: 100 }).toEqual(['a']);
-    expect({ attempts, statuses, other: waitingKeys('of-policy'), warned: nackWarnings() }).toEqual({
-      attempts: [1, 2, 3, 4, 5, 6],
-      statuses: [204],
-      other: [],
-      warned: [],
-    });
+    expect({ attempts, statuses, other: waitingKeys('of-policy'), warned: nackWarnings() }).toEqual(
+      {
+        attempts: [1, 2, 3, 4, 5, 6],
+        statuses: [204],
+        other: [],
+        warned: [],
+      },
+    );
     // Retries that run from the database still get a `deliveryAttempt`.
     expect(counts).toEqual(attempts);
 

@@ -56,8 +56,7 @@ test.each(modes)(
     await ptk.subscribe('crm', handle, { ...(options as object), ...storedWait, consumer: 'sync' });
     await publish(ptk);
     await ptk.settled();
-    const retryAtMs =
-      expect.closeTo(time.nowMs() + 10 * minute, -2);
+    const retryAtMs = expect.closeTo(time.nowMs() + 10 * minute, -2);
     expect(await retrying(ptk)).toMatchObject([
       { consumer: 'sync', key: 'k', attempts: 1, canRetryNow: true, retryAtMs },
     ]);
@@ -105,28 +104,25 @@ test('another process wakes a push service for a stored retry', async () => {
   expect([state.failures, state.done.length, backlog('crm')]).toEqual([1, 1, 0]);
 });
 
-test(
-  'a failed retryNow uses one attempt, and a stale request is refused',
-  async () => {
-    const ptk = await connectedAnew();
-    await createSubscription(ptk);
-    const { state, handle } = broken();
-    await ptk.subscribe('crm', handle, storedWait);
-    await publish(ptk);
-    await ptk.settled();
-    await ptk.retryNow('crm', 'k', { attempts: 1 });
-    await ptk.settled();
-    expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({
-      outcome: 'refused',
-      reason: 'changed',
-    });
-    await time.advance(9 * minute);
-    expect(state.failures).toBe(2);
-    state.isMended = true;
-    await time.advance(2 * minute);
-    expect(state.done).toHaveLength(1);
-  },
-);
+test('a failed retryNow uses one attempt, and a stale request is refused', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk);
+  const { state, handle } = broken();
+  await ptk.subscribe('crm', handle, storedWait);
+  await publish(ptk);
+  await ptk.settled();
+  await ptk.retryNow('crm', 'k', { attempts: 1 });
+  await ptk.settled();
+  expect(await ptk.retryNow('crm', 'k', { attempts: 1 })).toMatchObject({
+    outcome: 'refused',
+    reason: 'changed',
+  });
+  await time.advance(9 * minute);
+  expect(state.failures).toBe(2);
+  state.isMended = true;
+  await time.advance(2 * minute);
+  expect(state.done).toHaveLength(1);
+});
 
 test.each([
   ['runs at once', 0, 1],
@@ -170,21 +166,18 @@ test('a wait that the handler asked for is ended too', async () => {
   expect(runs).toBe(2);
 });
 
-test(
-  'retryNow is refused in a stream, and the list shows canRetryNow: false',
-  async () => {
-    const ptk = await connectedAnew();
-    await createSubscription(ptk);
-    const { state, handle } = broken();
-    await ptk.subscribe('crm', handle);
-    await publish(ptk, { stream: 's' });
-    await ptk.settled();
-    expect(await retrying(ptk)).toMatchObject([{ canRetryNow: false }]);
-    expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason: 'in-stream' });
-    await ptk.settled();
-    expect(state.failures).toBe(1);
-  },
-);
+test('retryNow is refused in a stream, and the list shows canRetryNow: false', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk);
+  const { state, handle } = broken();
+  await ptk.subscribe('crm', handle);
+  await publish(ptk, { stream: 's' });
+  await ptk.settled();
+  expect(await retrying(ptk)).toMatchObject([{ canRetryNow: false }]);
+  expect(await ptk.retryNow('crm', 'k')).toMatchObject({ outcome: 'refused', reason: 'in-stream' });
+  await ptk.settled();
+  expect(state.failures).toBe(1);
+});
 
 test('an unknown key is refused, and bad arguments are named', async () => {
   const ptk = await connectedAnew();
