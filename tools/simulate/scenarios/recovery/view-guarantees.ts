@@ -12,7 +12,6 @@ import {
   lettersAt,
   mayBeRemoved,
   type Outcome,
-  replacementsOf,
   type ShownLetter,
 } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -47,14 +46,10 @@ function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
 }
 
 /**
- * The dead letter of a handled message can stay listed if it was imported, or if a worker was killed,
+ * The dead letter of a handled message can stay listed if a worker was killed,
  * was frozen or could not reach the database (docs/reference/failures.md).
  */
-function mayStayListed(
-  outcome: Outcome,
-  look: Look,
-  { letterId, id, reason }: ShownLetter,
-): boolean {
+function mayStayListed(outcome: Outcome, look: Look, { letterId, id }: ShownLetter): boolean {
   const changes = outcome.letters.filter(
     (one) => one.letterId === letterId && one.atMs <= look.atMs,
   );
@@ -63,10 +58,6 @@ function mayStayListed(
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
-      excused(
-        'importedLetterStays',
-        reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
-      ) ||
       excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
       excused(
         'letterStoredLate',
@@ -81,14 +72,6 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     const { letterId, id, reason } = letter;
     const item = outcome.plan.items.find((one) => one.id === id);
     if (reason === 'conflict' || !item || !isHandled(outcome, look, item)) return false;
-    // A stream that waits for a removed message needs it back, and only the last replaced message
-    // of a key counts as handled (docs/reference/failures.md).
-    const isReplacedEarlier = replacementsOf(outcome, id, look.atMs).length > 1;
-    if (
-      reason === 'deliveries' &&
-      (excused('awaitedLetter', letter.isAwaited) || excused('replacedEarlier', isReplacedEarlier))
-    )
-      return false;
     const isAdvised = look.messages.some(
       ({ diagnosis }) => diagnosis.action === 'retry' && diagnosis.deadLetter?.id === letterId,
     );
