@@ -113,11 +113,7 @@ export function faultOfLetter(
   if (blocksStream({ subscriber, stream: item.stream }))
     return `${nameOf(delivery)} is a dead letter (${letter.reason}), and should have kept its place`;
   const limit = limitOf(subscriber, item.stream);
-  // A handler that `close` has abandoned may have no end, and uses up a single attempt.
-  const isAbandoned =
-    limit === 1 &&
-    runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
-  const failures = failuresOf(outcome, delivery) + Number(excused('abandonedByClose', isAbandoned));
+  const failures = failuresOf(outcome, delivery);
   const claim = {
     consumer: delivery.subscriber.name,
     key: delivery.id,
@@ -148,10 +144,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           followedIn(outcome, 'failed').filter(
-            ({ run, next }) =>
-              leastBackOffMs(outcome, run, next) > 0 &&
-              !excused('duplicateOfDeadLetter', letterOf(outcome, run) !== undefined) &&
-              !mayBeUnrecorded(run),
+            ({ run, next }) => leastBackOffMs(outcome, run, next) > 0 && !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);
