@@ -134,7 +134,11 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
   // A worker of the previous release does not find the record of an accepted conflict (docs/internals/formats.md).
-  if (death?.reason === 'conflict' && command.kind === 'redrive' && excused('conflictInPreviousRelease', outcome.plan.release !== undefined))
+  if (
+    death?.reason === 'conflict' &&
+    command.kind === 'redrive' &&
+    excused('conflictInPreviousRelease', outcome.plan.release !== undefined)
+  )
     return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (excused('skipOfRedrivenNumber', death?.reason === 'skipped')) return false;
