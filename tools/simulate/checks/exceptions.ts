@@ -20,7 +20,7 @@ export const exceptions = {
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
   unreadSubscription:
-    'A worker of 0.7.0 has no default back-off until it has read its subscription',
+    "Pub/Sub's back-off applies until a push service, or a worker of 0.7.0, has read its subscription",
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
   outdatedResume: 'A slow `resume` ends the back-off of a later message',
   diagnosisAfterFault: 'After a fault, a diagnosis names a cause that only the records show',

@@ -51,10 +51,15 @@ function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run, next: Run): 
   const { retry, hasNoPolicy } = run.subscriber;
   // Without `retry`, the previous release does not store the back-off of a stream.
   if (run.stream && !retry && isOfPreviousRelease(run) && !isOfPreviousRelease(next)) return 0;
+  // A push service learns the URL for its wake-ups from its subscription.
+  const isNacked = () =>
+    nacksFailures ||
+    (nacksFailures === false && excused('unreadSubscription', mayBeUnchecked(run)));
   const isLeftToPubSub = isOfPreviousRelease(run)
-    ? !retry && (!hasNoPolicy || excused('unreadSubscription', mayBeUnchecked(run)))
+    ? !retry &&
+      (!hasNoPolicy || nacksFailures || excused('unreadSubscription', mayBeUnchecked(run)))
     : // Under a dead-letter policy, each redelivery of a nacked message is an attempt.
-      nacksFailures && !plan.setup.hidesAttempts;
+      !plan.setup.hidesAttempts && isNacked();
   return isLeftToPubSub && run.stream === undefined ? 0 : backOffOf(run).leastMs;
 }
 
@@ -178,8 +183,8 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
           );
         }),
         each(followedIn(outcome, 'failed'), ({ run, next }) => {
-          const untilMs = (run.endedAtMs ?? 0) + backOffOf(run).mostMs;
-          const lateMs = next.beganAtMs - untilMs;
+          const due = { ...run, untilMs: (run.endedAtMs ?? 0) + backOffOf(run).mostMs };
+          const lateMs = next.beganAtMs - due.untilMs;
           // A blocked stream has a check of its own.
           const isOwn =
             !isOfPreviousRelease(run) &&
@@ -188,9 +193,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
             !letterOf(outcome, run);
           return (
             isOwn &&
-            lateMs >
-              allowedDelayMs(outcome, { ...run, untilMs }, next) +
-                (outcome.wakeDelayMs?.(run) ?? 0) &&
+            lateMs > allowedDelayMs(outcome, due, next) + (outcome.wakeDelayMs?.(due) ?? 0) &&
             `attempt ${next.attempt} of ${nameOf(run)} was ${lateMs} ms late`
           );
         }),

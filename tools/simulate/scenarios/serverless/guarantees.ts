@@ -28,10 +28,14 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   const effects = outcome.effects.filter(
     (run) => (run.endedAtMs ?? run.beganAtMs) < repairedAtMs(run),
   );
-  const wakeDelayMs = ({ beganAtMs }: retries.Run) =>
+  // Retries that are due in the same second share a task.
+  const hasLateTask = ({ beganAtMs, untilMs = 0 }: retries.Run) =>
+    beganAtMs < plan.troubledMs ||
+    outcome.lateWakeUpsMs.some((atMs) => Math.abs(atMs - untilMs) < 1_500);
+  const wakeDelayMs = (run: retries.Run) =>
     !plan.setup.hasWakeUps
       ? redeliveryMs
-      : plan.broker.detour > 0 && beganAtMs < plan.troubledMs
+      : plan.broker.detour > 0 && hasLateTask(run)
         ? lateTaskMs
         : 0;
   // A dead letter is stored before it is published to its topic.

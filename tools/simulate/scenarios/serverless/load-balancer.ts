@@ -100,7 +100,9 @@ export function createFront(world: World): Front {
       if (!instance.isOpen()) return;
       if (isCalm(plan) || load.abandoned > 0 || dice.isBelow(0.5)) return instance.terminate();
       tell(() => `${machine.name} is idle, and gets SIGKILL`);
-      machine.exit();
+      // In an outage, an idle instance may still have the result of a handler to write.
+      if (world.isDown()) machine.kill();
+      else machine.exit();
     });
   };
 

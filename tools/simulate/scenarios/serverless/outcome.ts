@@ -65,6 +65,8 @@ export type Outcome = Omit<retries.Outcome, 'plan'> &
     readonly lastTickAtMs: number;
     /** When each wake-up was created. */
     readonly wakeUpsAtMs: readonly number[];
+    /** When the wake-ups were due that were created in the first minutes, and so may be late. */
+    readonly lateWakeUpsMs: readonly number[];
   };
 
 export const replyIdOf = (id: string): string => `${id}-reply`;

@@ -131,22 +131,14 @@ export function withoutWakeUps(plan: Plan): Plan {
       ]),
     ),
   }));
-  // A blocked stream needs a tick. So does a long wait under a dead-letter policy, unless it is the
-  // back-off of a message without a stream.
+  // A blocked stream needs a tick. So does a message that is stored to spare a policy's deliveries.
   const subscribers = plan.setup.subscribers.map((one) => ({ ...one, hasNoOnPoison: false }));
-  const hasWaits = items.some(
-    ({ stream, steps }) =>
-      stream ||
-      Object.values(steps)
-        .flat()
-        .some(({ kind }) => kind === 'wait'),
-  );
   return {
     ...plan,
     setup: {
       ...plan.setup,
       subscribers,
-      hidesAttempts: plan.setup.hidesAttempts || hasWaits,
+      hidesAttempts: true,
       hasWakeUps: false,
       hasTicks: false,
       hasQueue: false,

@@ -152,6 +152,11 @@ export async function simulate(given: Plan, isTold = false): Promise<Outcome> {
           };
     }),
     wakeUpsAtMs: queue.created.filter(isWakeUp).map(({ createdAtMs }) => createdAtMs - startMs),
+    lateWakeUpsMs: queue.created.flatMap((task) =>
+      isWakeUp(task) && task.createdAtMs - startMs < plan.troubledMs
+        ? task.scheduledForMs - startMs
+        : [],
+    ),
   };
 }
 
