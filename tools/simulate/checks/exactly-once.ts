@@ -1,10 +1,7 @@
-import { shutdownLimits } from '../../../src/runtime/shutdown.ts';
 import type { Stage } from '../engine/environment.ts';
 import { isCalm, type TroubledPlan } from '../engine/fault-plan.ts';
 import type { Machine } from '../engine/machine.ts';
-import { startMs } from '../scenarios/basic/plan.ts';
 import { mayRepeat } from './allowed-repeats.ts';
-import { excused } from './exceptions.ts';
 import { each, pairsOf, type SimulatedPromise } from './guarantee.ts';
 
 /** A message in one subscription. */
@@ -20,23 +17,7 @@ type Effect = Delivery & {
 type Outcome = {
   readonly plan: TroubledPlan & { readonly setup: { readonly leaseMs: number } };
   readonly effects: readonly Effect[];
-  readonly closes?: readonly {
-    readonly machine: Machine;
-    readonly atMs: number;
-    readonly tookMs?: number;
-  }[];
 };
-
-/**
- * Whether a handler ended during a `close` that timed out while calls of its process were failing.
- */
-const isCutOffByClose = ({ machine, atMs }: Effect, closes: Outcome['closes'] = []): boolean =>
-  closes.some(
-    (close) =>
-      close.machine === machine &&
-      close.atMs <= atMs &&
-      (close.tookMs ?? 0) >= shutdownLimits.handlersMs,
-  ) && machine.badCalls.some((call) => call.atMs - startMs >= atMs);
 
 export const nameOf = ({ id, subscriber }: Delivery): string => `${id} in ${subscriber.name}`;
 
@@ -71,16 +52,10 @@ export function watchEffects<Run>(
 export const oncePromises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'The handler of a finished message has run once',
-    check: ({ effects, plan, closes }) =>
+    check: ({ effects, plan }) =>
       each(byDelivery(effects.filter(({ subscriber }) => !subscriber.transaction)), (same) => {
         const [repeated] =
-          pairsOf(same).find(
-            ([before]) =>
-              isCalm(plan) ||
-              !(
-                mayRepeat(before, plan) || excused('closeTimesOut', isCutOffByClose(before, closes))
-              ),
-          ) ?? [];
+          pairsOf(same).find(([before]) => isCalm(plan) || !mayRepeat(before, plan)) ?? [];
         return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
       }),
   },

@@ -5,7 +5,6 @@ export const exceptions = {
   stopBeforeRecord: 'An effect repeats if its process stops before the record is written',
   outageEndsLease: 'An effect repeats if an outage outlasts its lease',
   freezeAndOutage: 'An effect repeats if a freeze and an outage together outlast its lease',
-  closeTimesOut: 'An effect repeats if `close` times out while its record cannot be written',
   claimOfStoppedProcess: 'A claim counts as an attempt if its process stops',
   claimNotWritten:
     'A claim counts as an attempt if a write of its dedup record or cursor goes wrong',
@@ -13,51 +12,23 @@ export const exceptions = {
   claimOfCutOffProcess:
     'A claim counts as an attempt if its process cannot write the cursor for a lease',
   redisLosesRecord: 'A message repeats if Redis loses its record',
-  redisLosesAttempts: 'Crashes are counted anew if Redis loses the record',
-  rescheduleOfCopy:
-    'A reschedule applies only to the duplicate that a publisher has scheduled after the release',
-  cancelOfCopy:
-    'A cancellation applies only to the duplicate that a publisher has scheduled after the release',
-  forcedRun: 'A handler that `--force` interrupts has its effect late',
-  redrivenFromGroup: 'A dead letter of an uncommitted group runs out of order after a redrive',
   resetBeforeDeadLetter: 'A dead letter runs late if an operator moves its stream back',
   crashInGroup: 'A crash in a group of `commitEvery` messages counts for the first of them',
   fenceOfTakenClaim: 'A transaction whose stream `--force` has taken keeps its fence',
   fenceOfRepeatedTransaction: 'A transaction that is repeated after a conflict keeps its fence',
   fenceFromClock: "The fence restarts from the worker's clock if Redis loses the record",
-  copyOfDeadLetter: 'A copy of a dead letter runs after later messages of its ordering key',
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
   unreadSubscription:
     'The default back-off does not apply until the process has read its subscription',
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
-  abandonedByClose: 'With one attempt, a handler that `close` abandons uses it',
-  duplicateOfDeadLetter: 'The duplicate of a dead letter does not wait for a back-off',
-  crashAtStart: 'With one attempt, a crash just before the handler starts uses it',
-  crashInStreamBatch: 'A crash in a batch counts for the first message of its stream',
-  lateForUnrecordedSubscription:
-    'A subscription that could not be recorded at its start skips an earlier message that is over `gapTimeoutMs` late',
-  failureInShutdown: 'A handler that a shutdown has aborted uses no attempt, and gets no back-off',
-  failureInFreeze: 'A failure gets no back-off if its process has lost the lease in a freeze',
-  unwrittenFailure: 'A failure gets no back-off if a call for the cursor fails',
   outdatedResume: 'A slow `resume` ends the back-off of a later message',
   diagnosisAfterFault: 'After a fault, a diagnosis names a cause that only the records show',
-  doneOnLateSubscription:
-    'A late subscription calls a stream done while a skipped message is still on its way',
-  undeliveredAfterFault: 'Under faults, a message that has arrived is called not delivered',
-  runningAfterFault: 'A handler that has lost its lease is not called running',
   closeGivesUp: 'Under faults, `flush` and `close` leave messages to a relay, with a warning',
   renumberedMessage:
     'A message that a restore or cancellation has renumbered is ordered by its new number',
-  rolledBackAfterSkip: 'A rolled-back message runs after an operator has skipped its number',
   renamedStream: 'A stream that changes its name in a restore overtakes rolled-back messages',
-  backupBeforeRecord: 'An effect repeats if a backup has it without its record',
-  repeatAfterExpiry: "A relay's repeat runs again after both cursor and key have expired",
-  publishAfterCancel: 'A frozen publisher repeats its call after the cancellation',
   recurringKey: 'A key that recurs after a confirmed restore becomes a dead letter',
-  renamedKey: 'A key that recurs in a stream which a restore has renamed becomes a dead letter',
-  lateForNewSubscription:
-    'A message from around the first `subscribe` is skipped if it is over `gapTimeoutMs` late',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',
   notRetained: 'A replay leaves out a message that Pub/Sub has not retained',
@@ -66,8 +37,6 @@ export const exceptions = {
   overruledCommand: 'A later command overrules a command',
   interruptedRedrive: 'A redrive does not publish what an interrupted redrive has published',
   overtakenConflict: 'An accepted `conflict` returns if another message of its key runs first',
-  lateDeadLetterWrite:
-    'A worker that is still storing a dead letter lists it again until the message has run',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
   retryTakenByPolicy: "Pub/Sub's dead-letter policy takes a retried message before it runs",
@@ -80,13 +49,9 @@ export const exceptions = {
   letterStoredLate: 'A dead letter stays listed if a worker has a fault while it is stored',
   unrecordedEffect:
     'A message is offered for a retry if a fault has kept its effect from being recorded',
-  awaitedLetter:
-    'A stream needs the retry of a handled message that the dead-letter policy has taken',
-  replacedEarlier: 'Only the last replaced message of a key counts as handled',
   orderChangedByOther: 'A replay or another retry changes the order without a warning',
   renumberedByRedrive: 'The retry of a redriven message does not repeat the warning of the redrive',
   streamRetryInOutage: 'The retry of a stream waits for the database',
-  repeatInShadow: 'Shadow mode repeats a message',
   repeatInOutage: 'A message repeats if it runs during an outage',
   waitsForOperator:
     "A stream waits for an operator if it is blocked, or Pub/Sub's policy has taken a message",
@@ -104,12 +69,10 @@ export const exceptions = {
   crashBehindPredecessor: 'After a crash, a message also waits for its predecessor',
   crashBehindSuspect: 'Messages that were in several crashes wait for each other',
   crashWithoutSlot: 'After a crash, a message waits for a slot',
-  claimedBeforeOutage: 'A delivery that began before an outage is nacked',
   killBeforeStoring:
     'The dead-letter policy takes a message whose worker is killed before it can store it',
   lastDeliveryInOutage:
     'In an outage, the dead-letter policy takes a message that its worker cannot keep',
-  idleWhileStreamsAreHeld: 'A worker is idle while streams wait for the database or a lease',
 } as const;
 export type ExceptionName = keyof typeof exceptions;
 

@@ -39,8 +39,6 @@ export type Machine = {
   readonly writes: readonly Call[];
   /** The number of its program's pending timers. Each timer keeps its work in memory. */
   timers(): number;
-  /** When the machine last called a service. */
-  calledAtMs(): number;
   kill(): void;
   /**
    * Ends a process that has answered all its requests. This does not count as a stop, so it excuses
@@ -126,7 +124,6 @@ export function createMachine({
   const timers = new Map<() => void, number>();
   const killed = Promise.withResolvers<undefined>();
   let ids = 0;
-  let calledAtMs = 0;
   let suspension: { readonly isStop: boolean; readonly due: Set<() => void> } | undefined;
 
   /**
@@ -192,7 +189,6 @@ export function createMachine({
     failure: () => Error = unavailable,
   ): Promise<T> =>
     new Promise((resolve, reject) => {
-      calledAtMs = time.nowMs();
       const end = endOf();
       const record = { what, atMs: time.nowMs(), arrivesAtMs: time.nowMs() };
       if (what.startsWith('the ')) writes.push(record);
@@ -237,7 +233,6 @@ export function createMachine({
     badCalls,
     writes,
     timers: () => [...timers.values()].filter((setAtMs) => time.nowMs() - setAtMs >= callMs).length,
-    calledAtMs: () => calledAtMs,
     kill() {
       exit();
       stops.push(time.nowMs());

@@ -149,15 +149,13 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A delayed message is published once, at its due time or after it, never before',
-    check({ runs, accepted, told, delayedAnew }) {
+    check({ runs, accepted, told }) {
       const moves = told.filter(({ kind }) => kind === 'move');
       // A reschedule without a response may have been applied, even if its retry came too late.
       const moved = new Map(
         moves.map(({ key, answer, toMs }) => [
           key,
-          answer === 'rescheduled' && !excused('rescheduleOfCopy', delayedAnew.includes(key))
-            ? toMs
-            : Math.min(toMs, accepted.get(key)?.dueMs ?? 0),
+          answer === 'rescheduled' ? toMs : Math.min(toMs, accepted.get(key)?.dueMs ?? 0),
         ]),
       );
       const delayed = runs.flatMap((run) => {
@@ -178,12 +176,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check(outcome) {
       const ended = hasEnded(outcome);
       const broken = outcome.told.flatMap(({ kind, key, answer }) => {
-        if (
-          kind === 'cancel' &&
-          answer === 'cancelled' &&
-          ended.has(key) &&
-          !excused('cancelOfCopy', outcome.delayedAnew.includes(key))
-        )
+        if (kind === 'cancel' && answer === 'cancelled' && ended.has(key))
           return [`${key} was billed, and its cancelling was confirmed`];
         return answer === 'tooLate' && !ended.has(key)
           ? [`${key} was called too late to ${kind}, and never came`]
@@ -201,15 +194,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const broken: string[] = [];
       for (const runs of streams.values()) {
         let highest = 0;
-        for (const run of runs.filter((one) => !excused('forcedRun', wasForced(one, outcome)))) {
-          // A repeated message may run out of order. So may a dead letter from an uncommitted
-          // group, if a redrive has given it new attempts.
-          const isRepeated =
-            runs.find((one) => one.key === run.key) !== run ||
-            excused(
-              'redrivenFromGroup',
-              plan.setup.commitEvery > 1 && keysOf(outcome.givenUp).has(run.key),
-            );
+        for (const run of runs) {
+          // A repeated message may run out of order.
+          const isRepeated = runs.find((one) => one.key === run.key) !== run;
           if (run.seq < highest && !isRepeated)
             broken.push(
               `${run.key}, number ${run.seq} of ${run.stream}, was billed after number ${highest}`,
@@ -252,13 +239,11 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A message that crashes its process is no longer retried',
-    check({ deadly, failovers, plan: { setup } }) {
+    check({ deadly, plan: { setup } }) {
       // While other handlers share its process, a message can use its last attempt only at the
       // fourth crash.
-      const crashes = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
-      const most =
-        crashes *
-        (1 + excused('redisLosesAttempts', setup.store === 'redis' ? failovers.length : 0));
+      const most = setup.maxAttempts === 1 ? 1 : Math.max(setup.maxAttempts, 4);
+
       // A crash within a group of messages that commit together counts for the group's first
       // message.
       const uncounted = excused(

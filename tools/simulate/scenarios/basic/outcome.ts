@@ -27,11 +27,6 @@ export type Effect = Run & { readonly atMs: number };
 export type Seen = {
   /** The messages whose publish was confirmed to the publisher, by key. */
   readonly accepted: Map<string, Sent>;
-  /**
-   * The keys that were published again at their due time. The first copy may have been released
-   * already, so a reschedule or cancellation applies to the second copy.
-   */
-  readonly delayedAnew: string[];
   readonly runs: Run[];
   /** The time until which each handler call is busy. */
   readonly busyUntilMs: number[];
@@ -83,7 +78,6 @@ export type Seen = {
 
 export const nothingSeen = (): Seen => ({
   accepted: new Map(),
-  delayedAnew: [],
   runs: [],
   busyUntilMs: [],
   effects: [],

@@ -27,14 +27,12 @@ async function publish(world: World, sent: Sent): Promise<void> {
   const { key, way, stream, dueMs } = sent;
   const text = `order ${key}`;
   const due = dueMs === undefined ? {} : { deliverAt: new Date(startMs + dueMs) };
-  let tries = 0;
   await untilAnyHas(
     world,
     `publisher of ${key}`,
     async ({ machine, toolkit, publish: publishDirectly }) => {
       const { system } = machine;
       const { firestore } = toolkit;
-      tries += 1;
       // A tracer gives each publish attempt different attributes.
       const traced = dueMs === undefined && { attributes: { span: system.randomId() } };
       const outgoing: Outgoing = {
@@ -68,7 +66,6 @@ async function publish(world: World, sent: Sent): Promise<void> {
         });
     },
   );
-  if (tries > 1 && dueMs !== undefined && dueMs <= world.sinceMs()) seen.delayedAnew.push(key);
   seen.accepted.set(key, sent);
   tell(
     () =>

@@ -39,13 +39,11 @@ function checkRetryOfStream(outcome: Outcome): Checked {
   );
 }
 
-/** Shadow mode lets duplicates through, and so does `onOutage: 'open'` during an outage. */
+/** Shadow mode and `onOutage: 'open'` let duplicates through during an outage. */
 function mayRepeat(outcome: Outcome, [first, next]: readonly [Run, Run]): boolean {
-  const { withoutDatabase } = outcome.plan.setup;
   const isUnguarded = [first, next].some(({ call }) => meetsOutage(outcome, spanOf(outcome, call)));
   return (
     excused('stopBeforeRecord', !first.call.machine.isAlive()) ||
-    excused('repeatInShadow', withoutDatabase === 'shadow') ||
     excused('repeatInOutage', isUnguarded)
   );
 }

@@ -1,10 +1,9 @@
-import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { minute } from '../basic/plan.ts';
-import { killsOf, neverMs, occupiedBy, outagesOf, runsOf, spanOf } from './history.ts';
+import { neverMs, occupiedBy, runsOf, spanOf } from './history.ts';
 import type { Call, Life, Outcome } from './outcome.ts';
-import { leaseMs, slotsOf } from './plan.ts';
+import { slotsOf } from './plan.ts';
 import { bridged, coveredBy, intersectionOf, type Span, without } from './spans.ts';
 
 // Each term and exception here is a sentence of `docs/reference/isolation.md`.
@@ -54,15 +53,6 @@ function surplusOf({ plan: { setup } }: Outcome, waits: readonly StreamWait[]): 
   return [...byWorker.values()].flatMap((own) => coveredBy(own, keepsOneMore ? 2 : 1));
 }
 
-/**
- * The times at which a stream may wait for the database or for a lease. No worker can shorten those
- * waits.
- */
-const excusedIn = (outcome: Outcome): Span[] => [
-  ...outagesOf(outcome).map(({ fromMs, untilMs }) => ({ fromMs, untilMs: untilMs + leaseMs })),
-  ...killsOf(outcome).map(({ atMs }) => ({ fromMs: atMs, untilMs: atMs + leaseMs })),
-];
-
 /** The platform chooses the instance that gets a push, so only pull workers can look for work. */
 export function idlenessesOf(outcome: Outcome): Idleness[] {
   const { plan, calls, lives } = outcome;
@@ -75,10 +65,7 @@ export function idlenessesOf(outcome: Outcome): Idleness[] {
     const crowded = intersectionOf(surplus, occupiedBy(outcome, others, slotsOf(plan.setup)));
     const open = { fromMs: readyAtMs, untilMs: closingAtMs ?? endedAtMs ?? neverMs };
     if (open.fromMs >= open.untilMs) return [];
-    const busy = [
-      ...own.map((call) => spanOf(outcome, call)),
-      ...excused('idleWhileStreamsAreHeld', excusedIn(outcome)),
-    ];
+    const busy = own.map((call) => spanOf(outcome, call));
     return intersectionOf(bridged(crowded, breakMs), without(open, busy)).map((span) => ({
       ...span,
       life,

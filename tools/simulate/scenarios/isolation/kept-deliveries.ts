@@ -1,4 +1,3 @@
-import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
@@ -11,15 +10,11 @@ import type { Outcome } from './outcome.ts';
 export function checkKeptDeliveries(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
   const isCharged = setup.delivery === 'pull' && setup.maxDeliveryAttempts !== undefined;
-  // A message that was claimed just before an outage can be nacked once.
-  const mayBeClaimed = (atMs: number, attempt: number) =>
-    attempt !== setup.maxDeliveryAttempts && !meetsOutage(outcome, { fromMs: atMs, untilMs: atMs });
   const ended = items
     .filter(({ stream, orderingKey }) => isCharged && !stream && !orderingKey)
     .flatMap((item) =>
-      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, beganAtMs, end }, index) =>
+      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, end }) =>
         end &&
-        !excused('claimedBeforeOutage', mayBeClaimed(beganAtMs, index + 1)) &&
         end.atMs < (lifeOf(outcome, machine)?.closingAtMs ?? neverMs) &&
         meetsOutage(outcome, { fromMs: end.atMs, untilMs: end.atMs })
           ? [{ item, ...end }]

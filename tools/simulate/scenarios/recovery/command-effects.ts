@@ -133,23 +133,6 @@ function endOfRetry(changes: readonly LetterChange[], released: number): LetterC
   return changes.slice(released).find(isEnd);
 }
 
-/**
- * "A worker that is still storing the dead letter can also list it again until the message has run"
- * (docs/internals/verification.md). The message must then run without a further command.
- */
-function runsDespiteLateWrite(outcome: Outcome, command: Command, id: string): boolean {
-  const { beganAtMs } = command;
-  const [attempt] = attemptsSince(outcome, id, beganAtMs);
-  const fromMs = beganAtMs - outcome.plan.setup.leaseMs;
-  return (
-    attempt !== undefined &&
-    outcome.machines.some((machine) => wasTroubled(machine, fromMs, beganAtMs)) &&
-    !commandsOf(outcome, 'retry', 'redrive', 'replay').some(
-      (other) => other.beganAtMs > beganAtMs && other.beganAtMs < attempt.beganAtMs,
-    )
-  );
-}
-
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
   if (excused('interruptedRedrive', finishesEarlierRedrive(outcome, command, id))) return false;
@@ -169,9 +152,6 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     death?.reason === 'conflict' &&
     excused('overtakenConflict', isOvertaken(outcome, command, id, untilMs))
   )
-    return false;
-  const isSameLetter = death && death.letterId === changes[released]?.letterId;
-  if (isSameLetter && excused('lateDeadLetterWrite', runsDespiteLateWrite(outcome, command, id)))
     return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (excused('skipOfRedrivenNumber', death?.reason === 'skipped')) return false;

@@ -78,8 +78,6 @@ export interface Command {
 
 export interface ShownLetter extends Pick<LetterChange, 'letterId' | 'id' | 'reason'> {
   readonly outOfOrder: OutOfOrder | undefined;
-  /** Whether the cursor of its stream has yet to reach its sequence number. */
-  readonly isAwaited: boolean;
 }
 
 /** What the diagnostic tools showed at one moment. */

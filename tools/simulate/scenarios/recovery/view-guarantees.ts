@@ -12,7 +12,6 @@ import {
   lettersAt,
   mayBeRemoved,
   type Outcome,
-  replacementsOf,
   type ShownLetter,
 } from './outcome.ts';
 import type { Item } from './plan.ts';
@@ -81,14 +80,6 @@ function offersNoHandledMessage(outcome: Outcome, look: Look): Checked {
     const { letterId, id, reason } = letter;
     const item = outcome.plan.items.find((one) => one.id === id);
     if (reason === 'conflict' || !item || !isHandled(outcome, look, item)) return false;
-    // A stream that waits for a removed message needs it back, and only the last replaced message
-    // of a key counts as handled (docs/reference/failures.md).
-    const isReplacedEarlier = replacementsOf(outcome, id, look.atMs).length > 1;
-    if (
-      reason === 'deliveries' &&
-      (excused('awaitedLetter', letter.isAwaited) || excused('replacedEarlier', isReplacedEarlier))
-    )
-      return false;
     const isAdvised = look.messages.some(
       ({ diagnosis }) => diagnosis.action === 'retry' && diagnosis.deadLetter?.id === letterId,
     );

@@ -6,7 +6,6 @@ import type { Machine } from '../../engine/machine.ts';
 import { operatorOn } from '../../toolkit/library.ts';
 import { subscriptionName } from '../outage/plan.ts';
 import { connectTo } from '../outage/service.ts';
-import { cursorOf } from './database-history.ts';
 import { idIn, type Look } from './outcome.ts';
 import type { World } from './run.ts';
 
@@ -40,9 +39,7 @@ export async function look(world: World, observer: Operator): Promise<Look> {
   const letters: Look['letters'][number][] = [];
   for await (const { id, reason, message } of observer.deadLetters.list(selectionOf('list', {}))) {
     const { outOfOrder } = (await observer.deadLetters.get(id)) ?? {};
-    const { stream, seq } = world.documents.get('ptk-dead-letters', id)?.fields ?? {};
-    const isAwaited = !!stream && Number(seq) > (cursorOf(world, String(stream))?.last ?? 0);
-    letters.push({ letterId: id, id: idIn(message.data), reason, outOfOrder, isAwaited });
+    letters.push({ letterId: id, id: idIn(message.data), reason, outOfOrder });
   }
   const seen = { atMs: world.sinceMs(), messages, streams, letters };
   world.seen.looks.push(seen);

@@ -1,5 +1,4 @@
 import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
-import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hazardPromises } from './handler-fault-guarantees.ts';
 import {
@@ -7,7 +6,6 @@ import {
   deliveriesIn,
   finishedAtMs,
   isOf,
-  letterOf,
   type Outcome,
   type Run,
 } from './outcome.ts';
@@ -82,10 +80,8 @@ export const orderPromises: readonly SimulatedPromise<Outcome>[] = [
         if (!first) return false;
         if (first.beganAtMs < finishedAtMs(outcome, earlier))
           return `${nameOf(later)} began before ${earlier.id} was finished`;
-        // A dead letter is exempt from ordering, and a copy of its message may run again.
-        const effects = excused('copyOfDeadLetter', letterOf(outcome, earlier) !== undefined)
-          ? []
-          : outcome.effects.filter(isOf(earlier));
+
+        const effects = outcome.effects.filter(isOf(earlier));
         return (
           effects.some(({ atMs }) => atMs > first.beganAtMs) &&
           `${nameOf(earlier)} was handled again after ${later.id} had begun`

@@ -1,5 +1,4 @@
 import { byDelivery, nameOf } from '../../checks/exactly-once.ts';
-import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { startMs } from '../basic/plan.ts';
@@ -33,9 +32,6 @@ const hadOnlyCrashes = ({ machines, crashes }: Outcome, untilMs: number): boolea
     );
   });
 
-/** A handler starts within this time of the store call that records its start. */
-const startsMs = 40;
-
 const wasCutOff = ({ end = 'crashed' }: Run): boolean => end === 'crashed';
 
 /**
@@ -63,31 +59,13 @@ function faultOfSuspect(run: Run, suspects: readonly Run[]): string | false {
 
 /** The reason why a message should not have used up its attempts, if there is one. */
 function faultOfGivingUp(outcome: Outcome, delivery: Delivery): string | false {
-  const { runs, crashes, closing } = outcome;
+  const { runs, crashes } = outcome;
   const letter = letterOf(outcome, delivery);
   if (letter?.reason !== 'attempts') return false;
   const last = runs.findLast((run) => isOf(delivery)(run) && run.beganAtMs <= letter.atMs);
   if (last?.end === 'failed' || last?.end === 'interrupted') return false;
-  // Excused if the message's handler ignored the signal until its process had closed, and nothing
-  // crashed in that process.
-  const isThere = ({ machine }: Pick<Run, 'machine'>) => machine === last?.machine;
-  if (
-    last &&
-    excused(
-      'abandonedByClose',
-      !last.end && last.signal.aborted && closing.some(isThere) && !crashes.some(isThere),
-    )
-  )
-    return false;
   if (delivery.subscriber.retry?.attempts === 1) {
-    const wasStarting = crashes.some(
-      ({ machine, endedAtMs = 0 }) => startMs + endedAtMs - machine.calledAtMs() < startsMs,
-    );
-    return (
-      !last &&
-      !excused('crashAtStart', wasStarting) &&
-      `${nameOf(delivery)} was given up, and its handler never started`
-    );
+    return !last && `${nameOf(delivery)} was given up, and its handler never started`;
   }
   if (!last || !crashes.includes(last))
     return `${nameOf(delivery)} was given up for the crash of another message`;
@@ -123,12 +101,8 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(byDelivery(outcome.crashes), (crashes) => {
         const { 0: run, length } = crashes;
-        // The cursor blames a crash in a batch on the first message of the stream.
-        const inStreamBatch = crashes.some(({ stream, call }) => stream && call.length > 1);
         const most = hasOnlyCrashes(outcome)
-          ? (run?.subscriber.retry?.attempts ?? 1) +
-            uncountedCrashes +
-            Number(excused('crashInStreamBatch', inStreamBatch))
+          ? (run?.subscriber.retry?.attempts ?? 1) + uncountedCrashes
           : mostCrashes - 1;
         return run !== undefined && length > most && `${nameOf(run)} crashed ${length} processes`;
       }),

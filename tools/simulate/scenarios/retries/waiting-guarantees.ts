@@ -117,11 +117,7 @@ export function faultOfLetter(
   if (!letter) return false;
   const runs = outcome.runs.filter(isOf(delivery));
   if (letter.reason === 'refused' && runs.some(({ end }) => end === 'deadLetter')) return false;
-  // A handler that `close` has abandoned may have no end, and uses up a single attempt.
-  const isAbandoned =
-    limitOf(delivery) === 1 &&
-    runs.some(({ end, machine }) => !end && outcome.closing.some((one) => one.machine === machine));
-  const failures = failuresOf(outcome, delivery) + Number(excused('abandonedByClose', isAbandoned));
+  const failures = failuresOf(outcome, delivery);
   const claim = {
     consumer: delivery.subscriber.name,
     key: delivery.id,
@@ -149,10 +145,7 @@ export const waitingPromises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           followedIn(outcome, 'failed').filter(
-            ({ run }) =>
-              leastBackOffMs(run) > 0 &&
-              !excused('duplicateOfDeadLetter', letterOf(outcome, run) !== undefined) &&
-              !mayBeUnrecorded(run),
+            ({ run }) => leastBackOffMs(run) > 0 && !mayBeUnrecorded(run),
           ),
           ({ run, next }) => {
             const afterMs = next.beganAtMs - (run.endedAtMs ?? 0);

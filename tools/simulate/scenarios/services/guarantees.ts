@@ -22,11 +22,6 @@ function checkOrder(outcome: Outcome) {
   const isReplaced = (fate: Fate) =>
     (fate.isRolledBack || fate.publications.some(({ isTombstone }) => isTombstone)) &&
     fates.some((one) => one !== fate && one.item === fate.item && !one.isRolledBack);
-  const ranAfterSkip = ({ isRolledBack, effect, epoch }: Fate) =>
-    isRolledBack &&
-    outcome.commands.some(
-      (one) => one.reason === 'erased' && one.epoch === epoch && one.atMs < (effect?.atMs ?? 0),
-    );
   const ran = fates.filter(
     (one, index) =>
       ranHere(one) &&
@@ -41,49 +36,15 @@ function checkOrder(outcome: Outcome) {
           !excused('renamedStream', one.stream !== later.stream && one.isRolledBack) &&
           one.subscriber === later.subscriber &&
           one.turn > later.turn &&
-          !excused('renumberedMessage', isReplaced(one)) &&
-          !excused('rolledBackAfterSkip', ranAfterSkip(one)),
+          !excused('renumberedMessage', isReplaced(one)),
       );
     return overtaken !== undefined && `${later.name} was handled before ${overtaken.item.id}`;
   });
 }
 
-/** A relay may publish a message again after both its dedup record and its cursor have expired. */
-function isPublishedAgainAfterExpiry({ plan, numberings }: Outcome, first: Effect): boolean {
-  const { publications = [] } = numberings.find(({ item }) => item.id === first.id) ?? {};
-  return (
-    plan.setup.idle?.expiring.includes('billing') === true &&
-    publications.some(({ atMs }) => atMs - first.atMs > 9 * day)
-  );
-}
-
-/** A backup may hold a handler's work without the record that it is done. */
 function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   if (first.subscriber.transaction) return false;
-  const { restore, leaseMs } = plan.setup;
-  const sinceEffectMs = (restore?.backupAtMs ?? -1) - first.atMs;
-  if (
-    excused(
-      'backupBeforeRecord',
-      restore?.service === 'billing' && sinceEffectMs >= 0 && sinceEffectMs < leaseMs,
-    )
-  )
-    return true;
   return !isCalm(plan) && mayRepeat(first, plan);
-}
-
-/**
- * A frozen publisher may repeat its call after the cancellation, and so create a new numbered
- * message.
- */
-function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
-  const [first] = numberings.filter(({ item }) => item.id === id);
-  const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone);
-  return effects.some(
-    (one) =>
-      one.id === id &&
-      !excused('publishAfterCancel', hasTombstone === true && one.seq !== first?.seq),
-  );
 }
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
@@ -102,15 +63,12 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           [...outcome.cancelled],
-          (id) => ranDespiteCancel(outcome, id) && `${id} was cancelled, and handled`,
+          (id) =>
+            outcome.effects.some((one) => one.id === id) && `${id} was cancelled, and handled`,
         ),
         each(byDelivery(outcome.effects), (same) => {
           const [repeated] =
-            pairsOf(same).find(
-              ([first]) =>
-                !isRepeatAllowed(outcome, first) &&
-                !excused('repeatAfterExpiry', isPublishedAgainAfterExpiry(outcome, first)),
-            ) ?? [];
+            pairsOf(same).find(([first]) => !isRepeatAllowed(outcome, first)) ?? [];
           return repeated !== undefined && `${nameOf(repeated)} was handled ${same.length} times`;
         }),
       ),

@@ -1,6 +1,4 @@
-import { creationLagMs } from '../../../../src/shared/fifo/gaps/decide-missing.ts';
 import { excused } from '../../checks/exceptions.ts';
-import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import type { Effect, Letter, Numbering, Outcome } from './outcome.ts';
 import type { Subscriber } from './plan.ts';
@@ -21,31 +19,17 @@ export type Fate = Numbering & {
   readonly isOwed: boolean;
 };
 
-/** Whether a message need not be handled (protocol 4.13 and 4.15). */
+/** A key that recurs becomes a `conflict` once the restore is confirmed (protocol 4.15). */
 function isExempt(
-  { numberings, confirmedAtMs, commands, withReusedKey, subscribedAtMs }: Outcome,
-  { item, key, stream, publications }: Numbering,
-  { name }: Subscriber,
+  { confirmedAtMs, commands, withReusedKey }: Outcome,
+  { item, stream }: Numbering,
   letter: Letter | undefined,
 ): boolean {
-  if (letter?.reason === 'conflict' && withReusedKey.has(item.id)) {
-    const isResumed = commands.some(
-      (one) => one.action === 'retry' && one.stream.startsWith(stream) && one.atMs <= letter.atMs,
-    );
-    if (excused('recurringKey', isResumed || confirmedAtMs.some((ms) => ms <= letter.atMs)))
-      return true;
-    const isRenamed = numberings.some((one) => one.key === key && one.stream !== stream);
-    return excused('renamedKey', isRenamed);
-  }
-  if (letter?.reason !== 'beforeStart' && letter?.reason !== 'skipped') return false;
-  const { atMs: publishedAtMs = 0 } =
-    publications.find(({ takenBy }) => takenBy.has(subscriptionPath(name))) ?? {};
-  const subscribedMs = subscribedAtMs.get(name) ?? 0;
-  const mayPredate = publishedAtMs <= subscribedMs + creationLagMs;
-  return excused(
-    'lateForNewSubscription',
-    mayPredate && letter.atMs - Math.max(subscribedMs, publishedAtMs) > gapTimeoutMs,
+  if (letter?.reason !== 'conflict' || !withReusedKey.has(item.id)) return false;
+  const isResumed = commands.some(
+    (one) => one.action === 'retry' && one.stream.startsWith(stream) && one.atMs <= letter.atMs,
   );
+  return excused('recurringKey', isResumed || confirmedAtMs.some((ms) => ms <= letter.atMs));
 }
 
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {
@@ -70,7 +54,7 @@ function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber):
         (one.action === 'reset' ||
           (one.action === 'skip' && one.seq === seq && (one.epoch ?? epoch) === epoch)),
     );
-  const mayBeUnhandled = !effect && isExempt(outcome, numbering, subscriber, letter);
+  const mayBeUnhandled = !effect && isExempt(outcome, numbering, letter);
   const predates = !hasArrived && publications.length > 0 && subscriber.late !== undefined;
   return {
     ...numbering,

@@ -1,7 +1,6 @@
 import type { Cause } from '../../../../src/shared/core/diagnosis.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
-import { isCalm } from '../../engine/fault-plan.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { startMs } from '../basic/plan.ts';
 import { type Look, lettersOf, type Outcome, type Publication } from './outcome.ts';
@@ -53,11 +52,7 @@ function isFinished(outcome: Outcome, look: Look): boolean {
     (one) =>
       outcome.effects.some(
         (effect) => effect.id === one.id && effect.subscriber === subscriber && effect.atMs <= atMs,
-      ) ||
-      lettersOf(outcome, { id: one.id, subscriber }).length > 0 ||
-      // On a late subscription, the message may still arrive, as a dead letter or a duplicate of a
-      // dead letter.
-      excused('doneOnLateSubscription', subscriber.late !== undefined),
+      ) || lettersOf(outcome, { id: one.id, subscriber }).length > 0,
   );
 }
 
@@ -79,9 +74,7 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   // No operator releases a message early.
   releasing: (outcome, look) => isDue(look) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>
-    (runsOf(look).length === 0 && isStraggler(outcome, look)) ||
-    isNeverTaken(outcome, look) ||
-    excused('undeliveredAfterFault', !isCalm(outcome.plan)),
+    (runsOf(look).length === 0 && isStraggler(outcome, look)) || isNeverTaken(outcome, look),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
   'refused-by-topic': () => false,
@@ -90,21 +83,12 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   diverted: () => false,
 };
 
-/**
- * Whether a handler is running the message, in a process that has had no fault and so still has its
- * lease.
- */
+/** Whether a handler is running the message. */
 const isRunning = (look: Look): boolean =>
-  look.runs.some(({ end, isStopped, machine, retry, subscriber }) => {
+  look.runs.some(({ end, isStopped, retry, subscriber }) => {
     // Without a stream a transaction takes no lease, and leaves no trace until it commits.
     const isRecorded = look.stream !== undefined || !subscriber.transaction;
-    return (
-      !end &&
-      !isStopped &&
-      retry === 0 &&
-      isRecorded &&
-      !excused('runningAfterFault', hadTrouble(machine, look))
-    );
+    return !end && !isStopped && retry === 0 && isRecorded;
   });
 
 export const diagnosisPromises: readonly SimulatedPromise<Outcome>[] = [

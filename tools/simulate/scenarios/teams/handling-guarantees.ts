@@ -4,7 +4,6 @@ import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
-import { startMs } from '../basic/plan.ts';
 import {
   firstPublicationOf,
   type Letter,
@@ -69,55 +68,8 @@ function isUnfounded(outcome: Outcome, { id, subscription, reason, atMs }: Lette
   );
   if (reason === 'skipped' && isSkipped) return false;
   if (reason !== 'skipped' && reason !== 'beforeStart') return true;
-  const wasUnderWayAt = (ms: number) =>
-    plan.publishings.some(({ atMs, items }) =>
-      items.some((item) => item.id === id && (item.dueMs ?? atMs) <= ms),
-    );
-  // A subscription that could not be recorded at its start waits only one gap timeout for a message
-  // from before its record.
-  if (
-    excused(
-      'lateForUnrecordedSubscription',
-      id === plan.straggler?.id &&
-        !isCalm(plan) &&
-        wasUnderWayAt(outcome.recordedAtMs.get(subscription) ?? 0),
-    )
-  )
-    return false;
   const sinceMs = subscribedAtMs.get(subscription) ?? 0;
   return late === undefined || (copies[0]?.atMs ?? 0) > sinceMs;
-}
-
-/**
- * Whether a call that writes a failure to the cursor went wrong. A failure that is not stored does
- * not count as an attempt.
- */
-function mayBeUnrecorded({ machine, beganAtMs, signal }: Run, next: Run): boolean {
-  // A handler that a shutdown has aborted uses no attempt.
-  if (
-    excused(
-      'failureInShutdown',
-      signal.aborted && /the pull is closing/.test(String(signal.reason)),
-    )
-  )
-    return true;
-  // A frozen process may have lost its lease.
-  if (
-    excused(
-      'failureInFreeze',
-      machine.thaws.some((atMs) => atMs - startMs >= beganAtMs && atMs - startMs <= next.beganAtMs),
-    )
-  )
-    return true;
-  return excused(
-    'unwrittenFailure',
-    machine.badCalls.some(
-      ({ what, atMs, arrivesAtMs }) =>
-        /ptk-cursors\/|in a transaction/.test(what) &&
-        arrivesAtMs - startMs >= beganAtMs &&
-        atMs - startMs <= next.beganAtMs,
-    ),
-  );
 }
 
 /**
@@ -153,7 +105,6 @@ export function attemptsIn({
           mayAffect(one, same[0] ?? failed),
       );
       if (failed.end !== 'failed' || failed.seq !== next.seq || isCommanded) return [];
-      if (mayBeUnrecorded(failed, next)) return [];
       failures += 1;
       return [{ failed, next, failures }];
     });

@@ -156,8 +156,6 @@ export type Outcome = Seen & {
   readonly tasks: readonly CreatedTask[];
   /** The consumer of each message that is still parked. */
   readonly parked: readonly { readonly consumer: string; readonly stream: string }[];
-  /** By subscription, when its consumer recorded it in the store. */
-  readonly recordedAtMs: ReadonlyMap<string, number>;
   readonly left: Readonly<Record<string, number>>;
   readonly misfortunes: readonly string[];
   readonly story: readonly string[];

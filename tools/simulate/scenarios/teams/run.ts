@@ -2,7 +2,6 @@ import { basename } from 'node:path';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import type { ReleaseTarget } from '../../../../src/shared/delay/tasks.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
-import type { ConsumerRecord } from '../../../../src/shared/fifo/joining/consumers.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
@@ -96,9 +95,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     await time.runUntil(time.nowMs() + minute);
     quiet = Object.values(leftIn(world)).every((count) => count === 0) ? quiet + 1 : 0;
   }
-  const recorded = all<ConsumerRecord>('ptk-consumers').flatMap(
-    ({ subscriptions }) => subscriptions,
-  );
   return {
     ...seen,
     plan,
@@ -109,7 +105,6 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     publications: broker.log.flatMap(publicationOf),
     tasks: queue.created,
     parked: all('ptk-parked'),
-    recordedAtMs: new Map(recorded.map(({ name, beganMs }) => [basename(name), beganMs - startMs])),
   };
 }
 
