@@ -44,6 +44,7 @@ export const exceptions = {
   discardOfOneLetter: 'A discard leaves another dead letter of the same message',
   replayTakenByPolicy: "A replay leaves out a message that Pub/Sub's dead-letter policy takes",
   skipInReplay: 'A skip ends the search for the first replayed message',
+  importedLetterStays: 'An imported dead letter stays listed after its message is handled',
   letterNotClosed: 'A dead letter stays listed if the worker that handles its message has a fault',
   letterStoredLate: 'A dead letter stays listed if a worker has a fault while it is stored',
   unrecordedEffect:

@@ -46,10 +46,14 @@ function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
 }
 
 /**
- * The dead letter of a handled message can stay listed if a worker was killed,
- * was frozen or could not reach the database (docs/reference/failures.md).
+ * The dead letter of a handled message can stay listed if it was imported, or if a worker was
+ * killed, was frozen or could not reach the database (docs/reference/failures.md).
  */
-function mayStayListed(outcome: Outcome, look: Look, { letterId, id }: ShownLetter): boolean {
+function mayStayListed(
+  outcome: Outcome,
+  look: Look,
+  { letterId, id, reason }: ShownLetter,
+): boolean {
   const changes = outcome.letters.filter(
     (one) => one.letterId === letterId && one.atMs <= look.atMs,
   );
@@ -58,6 +62,10 @@ function mayStayListed(outcome: Outcome, look: Look, { letterId, id }: ShownLett
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
+      excused(
+        'importedLetterStays',
+        reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
+      ) ||
       excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
       excused(
         'letterStoredLate',
