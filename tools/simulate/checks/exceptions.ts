@@ -36,8 +36,7 @@ export const exceptions = {
   frozenBeforeStart: 'A worker that was frozen acts on the directives from before the freeze',
   overruledCommand: 'A later command overrules a command',
   interruptedRedrive: 'A redrive does not publish what an interrupted redrive has published',
-  conflictInPreviousRelease:
-    'A worker of 0.7.0 does not know that a redriven `conflict` was accepted',
+  conflictInPreviousRelease: 'A worker of 0.7.0 keeps no separate record of an accepted `conflict`',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
   retryTakenByPolicy: "Pub/Sub's dead-letter policy takes a retried message before it runs",

@@ -218,6 +218,14 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   const isNamed = command.advice?.letter?.id === id;
   if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
   if (attemptsSince(outcome, id, settledMs).length > 0) return false;
+  // The previous release keeps one record for a key, which an accepted conflict replaces.
+  const isAccepted = (other: string) =>
+    about(outcome.letters, other).some((one) => one.reason === 'conflict' && one.state !== 'dead');
+  if (
+    plan.release &&
+    excused('conflictInPreviousRelease', sharingKey(outcome, id).some(isAccepted))
+  )
+    return false;
   // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
   if (
     excused(
