@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { retry } from '../../../src/entry/index.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { collected } from '../../support/data/collected.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
@@ -125,5 +126,43 @@ describe('a stream whose message has failed ten times', () => {
     expect(crashes).toBeGreaterThan(1);
     expect(crashes).toBeLessThan(5);
     expect(await service.settled(worker.ptk.streams.blocked())).toHaveLength(1);
+  });
+});
+
+describe('a push service in which no timer or task runs stored work', () => {
+  async function receiving(handle: (message: { key: string }) => unknown, metadata = {}) {
+    const service = virtualService({ callMs: 1, metadata });
+    const { ptk } = service.start({ relay: false, cpu: 'requests' });
+    const receiver = await service.settled(ptk.receive('orders', handle, { token: 'platform' }));
+    /** Pushes a message until it is acked, or its subscription would have deleted it. */
+    const push = async (id: string, attributes = {}, everyMs = 300) => {
+      const publishTime = new Date(service.nowMs()).toISOString();
+      const message = {
+        messageId: id,
+        data: btoa(id),
+        publishTime,
+        attributes: { 'ptk-key': id, ...attributes },
+      };
+      const event = () => receiver.event({ id, specversion: '1.0', data: { message } });
+      for (const endMs = service.nowMs() + 10 * minute; service.nowMs() < endMs;) {
+        const [sent] = await service.settled(Promise.allSettled([event()]));
+        if (sent.status === 'fulfilled') return;
+        await service.advance(everyMs);
+      }
+    };
+    return { service, ptk, push };
+  }
+
+  test.each([
+    ['fails', () => Promise.reject(new Error('down'))],
+    ['asks for a delay', () => retry({ delayMs: 2_000 })],
+  ])('retries a parked message that %s', async (_, unsuccessful) => {
+    const runs: string[] = [];
+    const { push } = await receiving(({ key }) =>
+      runs.push(key) < 4 && key === 'b' ? unsuccessful() : undefined,
+    );
+    await push('b', { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '2' });
+    await push('a', { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '1' });
+    expect(runs).toEqual(['a', 'b', 'b', 'b']);
   });
 });
