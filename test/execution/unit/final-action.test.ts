@@ -70,6 +70,20 @@ test.each([
   ['a failure with a back-off', backingOff, {}, delivery, 'store ack nack'],
   ['such a failure if only a tick would run it', backingOff, withTicks, delivery, 'nack nack nack'],
   ['a short delay if only a tick would run it', delayed, withTicks, delivery, 'nack nack nack'],
+  [
+    'such a delay near the end of the retention',
+    delayed,
+    withTicks,
+    { ...delivery, isExpiring: true, isPushed: true },
+    'store ack deadLetter',
+  ],
+  [
+    'such a delay with an unknown retention',
+    delayed,
+    withTicks,
+    { ...delivery, mayExpire: true, isPushed: true },
+    'store nack nack',
+  ],
   ['a longer one', nackWithWait(waitFor(5_001)), withTicks, delivery, 'store ack nack'],
   [
     'a delay that has used many deliveries',

@@ -97,6 +97,18 @@ describe('a failing message of a subscription whose retention is unknown', () =>
   });
 });
 
+test('a retry delay outlasts a retention that is unknown', async () => {
+  const ptk = await connectedAnew({ cpu: 'requests' });
+  let runs = 0;
+  const ship = () => (++runs === 1 ? retry({ delayMs: 15 * minuteMs }) : undefined);
+  const receiver = await ptk.receive('shipping', ship, { token: 'platform' });
+  const publishTime = new Date(emulator().time.nowMs() - 8 * minuteMs).toISOString();
+  await push(receiver, envelope('order', {}, { publishTime }));
+  await emulator().time.advance(20 * minuteMs);
+  await ptk.tick();
+  expect(runs).toBe(2);
+});
+
 test('a stored duplicate does not run after its key has expired under a shorter TTL', async () => {
   const dayMs = 1_440 * minuteMs;
   const handled: string[] = [];
