@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
 import type { Sink } from '../../../src/runtime/consume/layers.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
+import { nack } from '../../../src/shared/core/delivery.ts';
 import { collected } from '../../support/data/collected.ts';
 import { virtualService } from '../../support/setups/memory-runtimes.ts';
 
@@ -68,6 +69,22 @@ describe.each(['lease', 'inbox'])('with DEDUP_MODE=%s', (DEDUP_MODE) => {
     const { deliver, letters } = await started({ DEDUP_MODE, FIFO_MAX_ATTEMPTS: '2' }, fail);
     await deliver('a');
     expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 2 }]);
+  });
+
+  test("a sink's nack('failed') counts without a queue", async () => {
+    const variables = { DEDUP_MODE, DEDUP_MAX_ATTEMPTS: '2' };
+    const { deliver, letters } = await started(variables, async () => nack('failed'));
+    await deliver('a');
+    expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 2 }]);
+  });
+
+  test("a stream that a sink's nack('failed') has blocked recovers by itself", async () => {
+    let runs = 0;
+    const sink = async () => (++runs <= 10 ? nack('failed') : undefined);
+    const { push, later } = await started({ DEDUP_MODE }, sink);
+    await push('a', inStream(1));
+    for (let sweeps = 0; sweeps < 12; sweeps++) await later();
+    expect(runs).toBe(11);
   });
 
   test('DEDUP_MAX_RUN_MS aborts the signal of a handler, whose attempt fails', async () => {
