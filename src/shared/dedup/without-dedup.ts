@@ -1,4 +1,4 @@
-import { type DeliveryContext, extendContext, type LayerParts } from '../core/delivery.ts';
+import { type DeliveryContext, extendContext, type LayerParts, nack } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import { notStarted } from '../execution/decide.ts';
 import { decideNext, policyOf } from '../execution/decide-retry.ts';
@@ -25,6 +25,7 @@ export function withoutDedup(
     executor,
     runInStream: run,
     async deliver(message, context: DeliveryContext) {
+      if (context.checkOnly) return nack('early');
       const attempt = (context.failures ?? 0) + 1;
       const outcome = await run(message, extendContext(context, { attempt }));
       const random = outcome.kind === 'failed' && plan.backOff ? system.random() : 0;

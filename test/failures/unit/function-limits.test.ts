@@ -1,5 +1,6 @@
 import { once } from 'node:events';
 import { describe, expect, test, vi } from 'vitest';
+import { retry } from '../../../src/entry/index.ts';
 import type { Sink } from '../../../src/runtime/consume/layers.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import { nack } from '../../../src/shared/core/delivery.ts';
@@ -126,6 +127,21 @@ test("a DEDUP_MAX_ATTEMPTS below the dead-letter policy's limit also limits stor
   await later();
   expect(await letters()).toMatchObject([{ key: 'a', reason: 'attempts', attempts: 2 }]);
   expect(sink).toHaveBeenCalledTimes(2);
+});
+
+test('with DEDUP_MODE=off, the duplicate check of a stored retry does not run its sink', async () => {
+  const sink = vi.fn(async () => retry({ delayMs: 3_600_000 }));
+  const { push, later } = await started(
+    {
+      DEDUP_MODE: 'off',
+      DEDUP_TTL_SECONDS: '600',
+      TASK_QUEUES: 'projects/shop/locations/here/queues/retries',
+    },
+    sink,
+  );
+  expect(await push('a')).toBe(204);
+  await later();
+  expect(sink).toHaveBeenCalledTimes(1);
 });
 
 test.each([{}, inStream(1)])(
