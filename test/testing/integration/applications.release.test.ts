@@ -255,6 +255,16 @@ describe('settled, with a handler that fails in manual time,', () => {
     (given) => expect(run(given)).rejects.toBe(bug),
   );
 
+  test('rejects with the handler’s error under a retry policy that starts at zero', async () => {
+    const { ptk } = (await startedSuite()).emulator();
+    const [topic] = await ptk.pubsub.createTopic('orders');
+    const retryPolicy = { minimumBackoff: { seconds: 0 }, maximumBackoff: { seconds: 10 } };
+    await topic.createSubscription('orders', { retryPolicy });
+    await ptk.subscribe('orders', () => Promise.reject(bug));
+    await ptk.publish('orders', { key: 'a', json: {} });
+    await expect(ptk.settled()).rejects.toBe(bug);
+  });
+
   test('rejects with the handler’s error while the test fakes the timers', async () => {
     vi.useFakeTimers({ toFake: ['Date', 'performance', 'hrtime'] });
     onTestFinished(() => void vi.useRealTimers());
