@@ -8,6 +8,7 @@ import {
   recordIdOfCopy,
 } from '../../shared/failures/dead-letters/copies.ts';
 import { queueNameOf, retryRequested } from '../../shared/failures/dead-letters/decide.ts';
+import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
 import type {
