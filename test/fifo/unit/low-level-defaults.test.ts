@@ -32,6 +32,18 @@ describe('without retry', () => {
     expect(await fifo(numbered(1), context())).toEqual(ack('processed'));
   });
 
+  test.each(['park', 'nack'] as const)(
+    'with early: %s, a failed message is parked before its subscription deletes it',
+    async (early) => {
+      const { parts } = setUp();
+      const handle = recording(...failures(1));
+      const fifo = createFifo({ ...parts, early, isExpiring: () => true })(handle);
+      expect(await fifo(numbered(1), context())).toEqual(ack('parked'));
+      await fifo.sweep('s');
+      expect(handle.runs).toEqual([1, 1]);
+    },
+  );
+
   test('each delivery is an attempt, until maxAttempts blocks the stream', async () => {
     const { store, parts } = setUp();
     const fifo = createFifo({ ...parts, options: { maxAttempts: 3 } })(recording(...failures(3)));
