@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { z } from 'zod';
 import { startEmulator } from '../../src/entry/emulator.ts';
-import { connect } from '../../src/entry/index.ts';
+import { connect, deadLetter } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
 import { installedFolder } from './support/folders.ts';
 import { section } from './support/page.ts';
@@ -13,6 +13,8 @@ const guide = (heading: string) => section('docs/recover-from-a-bad-deployment.m
 interface Version {
   /** The statuses that this version's message schema accepts. */
   readonly knows: readonly string[];
+  /** The status that this version's handler makes a dead letter. */
+  readonly refuses?: string;
   /** The status for which this version's handler throws. */
   readonly failsOn?: string;
 }
@@ -24,7 +26,7 @@ interface Change {
 }
 
 const fixed: Version = { knows: ['trial', 'past_due', 'active'] };
-const outdatedSchema: Version = { knows: ['trial', 'active'] };
+const refusing: Version = { ...fixed, refuses: 'past_due' };
 
 /**
  * Lets a bad version handle the changes, and follows the guide until the fix is deployed. The
@@ -42,11 +44,12 @@ async function pauseAndFix(bad: Version, changes: readonly Change[]) {
 
   /** Every status that was saved for each customer, in the order of saving. */
   const saved: Record<string, string[]> = {};
-  const deploy = ({ knows, failsOn }: Version) =>
+  const deploy = ({ knows, refuses, failsOn }: Version) =>
     ptk.subscribe(
       'crm',
       ({ value: { customer, status } }) => {
         if (status === failsOn) throw new TypeError('A bug of this version.');
+        if (status === refuses) throw deadLetter('refused', 'unknown status');
         saved[customer] = [...(saved[customer] ?? []), status];
       },
       {
@@ -86,15 +89,16 @@ async function pauseAndFix(bad: Version, changes: readonly Change[]) {
   return { ptk, terminal, advice, deployedAt, saved, publish, finish };
 }
 
-test('a resumed stream handles its failed message, and then the later messages in order', async () => {
-  const { terminal, advice, saved, publish, finish } = await pauseAndFix(
-    { ...fixed, failsOn: 'past_due' },
-    [
-      { key: 'order-16', customer: 'ada', status: 'trial' },
-      { key: 'order-17', customer: 'ada', status: 'past_due' },
-    ],
-  );
+test.each([
+  ['a bug', { ...fixed, failsOn: 'past_due' }, 'TypeError'],
+  ['an outdated schema', { knows: ['trial', 'active'] }, 'does not fit the schema at $.status'],
+])('after %s, a resumed stream handles its messages in order', async (_, bad, error) => {
+  const { terminal, advice, saved, publish, finish } = await pauseAndFix(bad, [
+    { key: 'order-16', customer: 'ada', status: 'trial' },
+    { key: 'order-17', customer: 'ada', status: 'past_due' },
+  ]);
   expect(advice).toContain('pubsub-toolkit streams resume');
+  expect(advice).toContain(error);
   await publish({ key: 'order-18', customer: 'ada', status: 'active' });
 
   await terminal.run(guide('Resume blocked streams').block('sh'));
@@ -103,7 +107,7 @@ test('a resumed stream handles its failed message, and then the later messages i
 });
 
 test('a retry runs only the dead letters, after any newer messages', async () => {
-  const { terminal, advice, saved, finish } = await pauseAndFix(outdatedSchema, [
+  const { terminal, advice, saved, finish } = await pauseAndFix(refusing, [
     { key: 'order-17', customer: 'ada', status: 'past_due' },
     { key: 'order-18', customer: 'ada', status: 'active' },
     { key: 'order-19', customer: 'bob', status: 'trial' },
@@ -122,7 +126,7 @@ test('a retry runs only the dead letters, after any newer messages', async () =>
 
 test('a replay runs every message again in order, and closes the dead letter', async () => {
   const { ptk, terminal, deployedAt, saved, publish, finish } = await pauseAndFix(
-    { ...outdatedSchema, failsOn: 'trial' },
+    { ...refusing, failsOn: 'trial' },
     [
       { key: 'order-17', customer: 'ada', status: 'past_due' },
       { key: 'order-18', customer: 'ada', status: 'active' },

@@ -233,7 +233,7 @@ export type Failure = {
   readonly causes?: readonly string[];
   /**
    * Up to 1,000 characters, possibly on several lines. Stored only with the option `errorDetails`,
-   * since it may quote a payload.
+   * since it may quote a payload, or if it says why a stream's message cannot be read.
    */
   readonly message?: string;
   /** Up to 4,000 characters. Stored only with `errorDetails`. */

@@ -288,7 +288,7 @@ describe('functions/fifo', () => {
     expect(await post(fifo.url, numbered(4))).toBe(204);
     // The redelivery is refused, because the back-off after the first attempt has not ended.
     expect(await post(fifo.url, numbered(3))).toBe(429);
-    await time.advance(1_000);
+    await time.advance(1_250);
     expect(await post(fifo.url, numbered(3))).toBe(204);
     expect(handled()).toEqual(['n3', 'n3', 'n4']);
     expect(calls.at(-1)?.body.message).toMatchObject({
@@ -304,7 +304,7 @@ describe('functions/fifo', () => {
     answers = [500, 500];
     expect(await post(chosen.url, numbered(2))).toBe(429);
     expect(await post(chosen.url, numbered(1))).toBe(500);
-    await time.advance(1_000);
+    await time.advance(1_250);
     expect(await post(chosen.url, numbered(1))).toBe(204);
     expect(await post(chosen.url, numbered(2))).toBe(204);
     expect(handled()).toEqual(['n1', 'n1', 'n2']);

@@ -60,7 +60,7 @@ test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after
     store: opened.store.records,
     system,
     log: silentLog,
-    options: { maxAttempts: 5 },
+    options: { maxAttempts: 6 },
   })(async ({ data }) => {
     if (!isWell) throw new Error('the bank is closed');
     ran.push(Buffer.from(data).toString());

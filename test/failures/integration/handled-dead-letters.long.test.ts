@@ -70,7 +70,11 @@ test('a replay closes a dead letter whose key the bad deployment could not deriv
   let isBroken = true;
   const key = (message: { text(): string }) =>
     isBroken && message.text() === 'b' ? '' : `derived-${message.text()}`;
-  const { handled, replay, retry, saveLetters, open } = await afterIncident(stream, { key });
+  const { handled, replay, retry, saveLetters, open } = await afterIncident(stream, {
+    key,
+    retry: { attempts: 1 },
+    fifo: { onPoison: 'deadLetter' },
+  });
   const reopen = await saveLetters();
   isBroken = false;
   await replay();

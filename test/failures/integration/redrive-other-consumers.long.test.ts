@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { messageIdKey, payloadKey } from '../../../src/entry/keys.ts';
+import { nack } from '../../../src/shared/core/delivery.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 
@@ -91,11 +92,12 @@ test("a redrive of a message without a key that Pub/Sub's policy forwarded is a 
     },
     retryPolicy: { minimumBackoff: { nanos: 1e6 }, maximumBackoff: { nanos: 1e6 } },
   });
-  const billing = await consumer(ptk, 'billing', {}, ['a', 'b']);
+  const busy = await ptk.subscribe('billing', () => nack('early'));
   const mail = await consumer(ptk, 'mail');
   await Promise.all([publishPlain(ptk, 'a'), publishPlain(ptk, 'b')]);
   await expect.poll(() => waitingKeys('forwarded')).toEqual([undefined, undefined]);
-  billing.failing = [];
+  await busy.close();
+  const billing = await consumer(ptk, 'billing');
   await republish('forwarded', '--limit', '2');
   await ptk.settled();
   expect([billing.handled.sort(), mail.handled.sort()]).toEqual([
