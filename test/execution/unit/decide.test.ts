@@ -1,8 +1,10 @@
 import { expect, test } from 'vitest';
+import { planOf } from '../../../src/low-level/retry-plans.ts';
 import { ack, deadLetter, nack, waitOf } from '../../../src/shared/core/delivery.ts';
 import { defaultBackOff } from '../../../src/shared/core/retry-policy.ts';
 import { crashCounts, outcomeOf, phaseOfRun } from '../../../src/shared/execution/decide.ts';
-import { decideNext } from '../../../src/shared/execution/decide-retry.ts';
+import { decideNext, recordsDelay } from '../../../src/shared/execution/decide-retry.ts';
+import { testMessage } from '../../../src/testing/doubles.ts';
 
 const failed = nack('failed');
 
@@ -73,3 +75,18 @@ test('ignores the phase of an earlier run, which an older version has kept', () 
     undefined,
   ]);
 });
+
+test.each([
+  ['is stored', {}, 'key', 1, true],
+  ['is nacked', { stores: 'delays' }, 'none', undefined, true],
+  ['is nacked under a dead-letter policy', { stores: 'delays' }, 'none', 1, false],
+  ['may find no database', { mayLackDatabase: true }, 'none', 1, false],
+  ['keeps its order in Pub/Sub', { keyOrderKeptBy: 'pubsub' }, 'key', 1, false],
+] as const)(
+  'the record of a failure that %s keeps its back-off or not',
+  (_, more, deliveryOrdering, deliveryAttempt, expected) => {
+    const plan = { ...planOf(undefined, 0), stores: 'all', ...more } as const;
+    const message = testMessage({ deliveryAttempt });
+    expect(recordsDelay(plan, { deliveryOrdering }, outcomeOf(failed), message)).toBe(expected);
+  },
+);
