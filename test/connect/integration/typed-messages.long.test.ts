@@ -43,6 +43,8 @@ describe('subscribe with a schema', () => {
       const got: Delivered[] = [];
       await ptk.subscribe('orders', (message) => void got.push({ ...message }), {
         schema,
+        retry: { attempts: 1 },
+        fifo: { onPoison: 'deadLetter' },
         transaction: transaction as false,
       });
       await ptk.publish('orders', [

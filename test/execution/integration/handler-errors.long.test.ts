@@ -37,6 +37,7 @@ async function fateOf(fail: Failing, transaction: boolean) {
 describe('a failure of the handler, and no dead letter, is', () => {
   test.each<[string, Failing]>([
     ['a publish of other data under a used key', (ptk) => ptk.publish('orders', conflicting)],
+    ['a body that is no JSON, in a stream', (_, message) => message.json()],
     ['a publish of an invalid body', (ptk) => ptk.publish('invoices', { json: Number.NaN })],
     [
       'an invalid recurrence',
@@ -83,7 +84,6 @@ test("STORE_UNAVAILABLE of a handler's own publish uses up an attempt", async ()
 
 describe('a dead letter at once is', () => {
   test.each<[string, Failing]>([
-    ['a body that is no JSON', (_, message) => message.json()],
     [
       'a ToolkitError that the handler throws itself',
       () => Promise.reject(new ToolkitError('REFUSED', 'no such account')),

@@ -286,7 +286,11 @@ describe.each([false, true])('batches with transaction: %s', (transaction) => {
     const { subscribe, process, settled, advance, letters, unacked } = serviceWith(transaction);
     const values: unknown[][] = [];
     await subscribe(
-      { schema: z.number().transform((n) => n * 2) },
+      {
+        schema: z.number().transform((n) => n * 2),
+        retry: { attempts: 1 },
+        fifo: { onPoison: 'deadLetter' },
+      },
       (_texts, _context, messages) => {
         values.push(messages.map(({ value }) => value));
       },
