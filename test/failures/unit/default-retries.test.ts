@@ -19,6 +19,7 @@ function failing(ofService: Parameters<typeof virtualService>[0] = {}) {
   const handler = { state: 'fails', runsAtMs: [] as number[], done: [] as string[] };
   const start = async (options = {}, ofConnection = {}) => {
     const worker = service.start({ relay: false, ...ofConnection });
+    worker.isStoreDown = 'store' in ofConnection;
     const handle = async ({ key }: { key: string }) => {
       if (key === 'a') handler.runsAtMs.push(service.nowMs());
       if (key === 'a' && handler.state === 'fails') throw new Error('down');
@@ -80,8 +81,7 @@ describe('a message that keeps failing', () => {
   test('without a database is nacked, and only its failures count', async () => {
     const { service, handler, start, deliver } = failing({ redeliverMs: 1_000, ordering: true });
     const store = memoryRecordStore(service);
-    const worker = await start({}, { store, deadLetterTopic: 'dead' });
-    worker.isStoreDown = true;
+    await start({}, { store, deadLetterTopic: 'dead' });
     await deliver('a');
     await service.advance(2 * minute);
     expect(service.nacked.length).toBeGreaterThan(handler.runsAtMs.length);

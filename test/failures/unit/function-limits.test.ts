@@ -157,3 +157,42 @@ test.each([{}, inStream(1)])(
     ]);
   },
 );
+
+test("a route retries each message of an ordering key for the subscription's retention", async () => {
+  const hour = 3_600_000;
+  const service = virtualService({
+    callMs: 1,
+    ordering: true,
+    metadata: {
+      pushConfig: { pushEndpoint: 'https://orders.invalid/' },
+      messageRetentionDuration: { seconds: 24 * 3_600 },
+    },
+  });
+  const startMs = service.nowMs();
+  const lastRunHours: Record<string, number> = {};
+  const sink: Sink = ({ messageId }) => {
+    lastRunHours[messageId] = (service.nowMs() - startMs) / hour;
+    return fail();
+  };
+  const variables = {
+    SUBSCRIPTION: 'orders',
+    TASK_QUEUES: 'projects/shop/locations/here/queues/retries',
+  };
+  const route = await service.settled(service.startFifoFunction(variables, sink, 'route'));
+  for (const messageId of ['a', 'b']) {
+    const message = {
+      messageId,
+      orderingKey: 'k',
+      publishTime: new Date(startMs).toISOString(),
+      data: btoa('x'),
+    };
+    const body = { subscription: 'projects/shop/subscriptions/orders', message };
+    await service.settled(route.push({ headers: {}, body }));
+  }
+  for (let step = 0; step < 100; step++) {
+    await service.advance(hour / 2);
+    await service.settled(Promise.resolve(route.commands?.['/sweep']?.()));
+  }
+  // The last seventh of the retention is a margin, and the wait behind `a` does not count.
+  expect(lastRunHours).toEqual({ a: expect.closeTo(21, -0.5), b: expect.closeTo(42, -0.8) });
+});

@@ -252,9 +252,13 @@ export function virtualService({
     });
   };
 
-  const startFifoFunction = (variables: Record<string, string>, handle: Sink) => {
+  const startFifoFunction = (
+    variables: Record<string, string>,
+    handle: Sink,
+    program: 'fifo' | 'route' = 'fifo',
+  ) => {
     const required = { GOOGLE_CLOUD_PROJECT: 'shop', CONSUMER: 'orders', SINK: 'module:./sink.js' };
-    const { runtime } = newProcess(configOf('fifo', { ...required, ...variables }));
+    const { runtime } = newProcess(configOf(program, { ...required, ...variables }));
     return fifoService(runtime, { handle });
   };
 

@@ -38,7 +38,6 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a blocked stream retries by default', bug: setValue('{}') },
   { name: 'a message that crashes its workers waits for an operator', bug: setValue('false') },
   { name: 'an unreadable message keeps its place in its stream', bug: force(true) },
-  { name: 'a queued message does not age', bug: force(false) },
   {
     name: 'a stored retry runs only in its own subscription',
     bug: rewrite('JSON.stringify($_)', "''"),
