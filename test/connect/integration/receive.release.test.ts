@@ -4,6 +4,7 @@ import type { Receiver, Toolkit } from '../../../src/connect/api.ts';
 import { connect } from '../../../src/connect/connect.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
 import { deadLetter, retry } from '../../../src/entry/index.ts';
+import { nack } from '../../../src/shared/core/delivery.ts';
 import { envelope, lines, numbered, post, push, served } from '../../support/clients/pushes.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import {
@@ -96,8 +97,7 @@ describe('the forms of a receiver', () => {
     const ptk = await connectedAnew();
     const shipping = await ptk.receive(
       'shipping',
-      (message) =>
-        message.text() === 'bad' ? Promise.reject(new Error('no')) : got.push(message.text()),
+      (message) => (message.text() === 'bad' ? nack('early') : got.push(message.text())),
       { token },
     );
     const data = { ...envelope('a'), subscription: 'projects/p/subscriptions/eventarc-1' };
@@ -375,12 +375,14 @@ describe('work that is due later', () => {
     await expect.poll(() => runs).toBe(2);
   });
 
-  test('without a queue no timer runs a retry: a tick does, and the log says so', async () => {
+  test('without a queue no timer runs a wait beyond the longest back-off: a tick does, and the log says so', async () => {
     const { CLOUD_TASKS_EMULATOR_HOST: _, ...env } = emulator().env;
     const { log, logged } = lines();
     const ptk = await connectedAnew({ log, emulator: { ...emulator(), env } as never });
     let runs = 0;
-    const shipping = await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 50 }));
+    const shipping = await ptk.receive('shipping', () => ++runs === 1 && retry({ delayMs: 50 }), {
+      retry: { maxMs: 10 },
+    });
     expect(await push(shipping, envelope('a'))).toBe(204);
     expect(logged.at(-1)).toContain('ptk.work');
     const dueAtMs = Date.now() + 50;

@@ -153,7 +153,8 @@ test('a message is nacked while the client cannot be loaded, and acked afterward
   renameSync(client, `${client}.away`);
   expect(await post(url, large)).toBe(500);
   renameSync(`${client}.away`, client);
-  expect(await post(url, large)).toBe(204);
+  // A redelivery during the back-off is refused.
+  await expect.poll(() => post(url, large), { interval: 250 }).toBe(204);
 });
 
 test('the bundled library shares one metadata server token between concurrent calls', async () => {

@@ -133,7 +133,10 @@ describe('a dead letter', () => {
           void (name === 'ptk.dead_letters' && events.push(`counted ${reason}`)),
       },
     });
-    await ptk.subscribe('payments', (message) => events.push('ran') && message.json());
+    await ptk.subscribe('payments', (message) => events.push('ran') && message.json(), {
+      retry: { attempts: 1 },
+      fifo: { onPoison: 'deadLetter' },
+    });
     await ptk.publish('orders', [
       { key: 'a', text: 'no json' },
       { key: 'b', stream: 's', text: 'no json' },
@@ -275,7 +278,7 @@ describe('a message that keeps failing', () => {
 
   test('in a stream is parked before its retention ends', async () => {
     expect(await (await failsLate('s')).streams.status('payments', 's')).toMatchObject({
-      state: 'blocked',
+      state: 'waiting',
       attempts: 1,
       parked: 1,
     });
