@@ -4,7 +4,7 @@
 export type PushRetryFacts = {
   readonly isFunction: boolean;
   readonly hasDatabase: boolean;
-  /** The process always has CPU, and wakes itself. */
+  /** The process wakes itself. */
   readonly hasTimers: boolean;
   readonly hasQueue: boolean;
   /** Whether a task has a URL to call. */

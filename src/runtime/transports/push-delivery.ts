@@ -14,6 +14,7 @@ import { isFailure } from '../../shared/core/retry-policy.ts';
 import { needsCheck } from '../../shared/delay/decide-wake-ups.ts';
 import { captureScope } from '../../shared/execution/executor.ts';
 import { createRequestPasses, type PassParts } from '../background/request-passes.ts';
+import { needsWakeTimers } from '../background/wake-timers.ts';
 import type { createControls } from '../consume/controls.ts';
 import { openSubscriptionConsumer } from '../consume/open-consumer.ts';
 import type { SubscriptionConfig, SubscriptionConsumerParts } from '../consume/subscription.ts';
@@ -58,7 +59,7 @@ export async function openPushDelivery<Transaction>(
       consumer.mode === 'off'
         ? fifo !== undefined
         : context.config.hasDatabase || consumer.mode === 'inbox',
-    hasTimers: context.config.platform.cpu === 'always',
+    hasTimers: needsWakeTimers(context),
     hasQueue,
     hasEndpoint: name !== '' && parts.hasEndpoint(known),
     isRead: known !== undefined,

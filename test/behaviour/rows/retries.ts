@@ -171,8 +171,7 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title:
-      "the subscription's dead-letter policy also limits a message that returned retry() or waited behind one",
+    title: "the subscription's dead-letter policy does not lower the limit of a stored message",
     where: (cell) => cell.order !== 'stream' && !needsNoDatabase(cell),
     tier: 'release',
     leaves: 'two dead letters',
@@ -182,21 +181,20 @@ export const retryRows: readonly Row[] = [
       await ptk.pubsub
         .subscription(subscription)
         .setMetadata({ deadLetterPolicy: { deadLetterTopic, maxDeliveryAttempts: 5 } });
-      await start(
-        () => (calls.length === 1 ? retry({ delayMs: 15 * second }) : fail()),
-        batchesOf(1, cell),
-      );
+      await start(() => (calls.length === 1 ? retry({ delayMs: 15 * second }) : fail()), {
+        ...batchesOf(1, cell),
+        retry: { attempts: 6 },
+      });
       await publish('a');
       await ptk.settled();
       await publish('b');
       await advance(4 * minute);
-      expect(attemptsOf('a')).toEqual([1, 1, 2, 3, 4, 5]);
-      expect(attemptsOf('b')).toEqual([1, 2, 3, 4, 5]);
+      expect(attemptsOf('a')).toEqual([1, 1, 2, 3, 4, 5, 6]);
+      expect(attemptsOf('b')).toEqual([1, 2, 3, 4, 5, 6]);
     },
   },
   {
-    title:
-      'an ordering key with only Redis leaves retry() to Pub/Sub, and a warning names the option',
+    title: 'an ordering key with only Redis leaves retry() to Pub/Sub, and a warning names the fix',
     where: needsNoDatabase,
     tier: 'release',
     async run({ start, publish, advance, expectResult, calls, cell, logged }) {
@@ -207,7 +205,7 @@ export const retryRows: readonly Row[] = [
       await publish('a', 'b');
       await advance(4 * minute);
       await expectResult(['a', 'b']);
-      expect(logged('pass the retry option to subscribe')).toHaveLength(1);
+      expect(logged('give connect a database')).toHaveLength(1);
     },
   },
   {
@@ -229,12 +227,11 @@ export const retryRows: readonly Row[] = [
     },
   },
   {
-    title:
-      "without retry, a failed message keeps the subscription's back-off when later messages arrive",
+    title: 'a failed message keeps its back-off when later messages arrive',
     tier: 'long',
     leaves: 'a message in its back-off',
     async run({ start, publish, advance, attemptsOf, ptk }) {
-      await start(onB(fail), { fifo: { holdMs: 0 } });
+      await start(onB(fail), { retry: { minMs: 10 * second }, fifo: { holdMs: 0 } });
       await publish('b');
       await advance(5 * second);
       await publish('c');

@@ -78,7 +78,8 @@ describe.each([
   test('the key option drops duplicates, and dead-letters conflicts and messages without a key', async () => {
     const ptk = await connectedAnew();
     const { handle, got } = recorder();
-    await subscribe(ptk, handle, options);
+    const passing = { retry: { attempts: 1 }, fifo: { onPoison: 'deadLetter' } } as const;
+    await subscribe(ptk, handle, { ...options, ...passing });
     await publish(ptk, stream, first, copy, conflict, keyless);
     await eventually(() => letters(ptk)).toEqual([
       'conflict [1]',

@@ -45,8 +45,14 @@ const replayedFromMs = ({ plan }: Outcome): number =>
 
 /** Whether `skip --all` may have skipped a message: it has failed, so it was the head of its stream. */
 const isSkipped = ({ plan: { setup }, runs }: Outcome, { id }: Item): boolean =>
-  setup.acts.some((act) => act.kind === 'unblock' && act.by === 'skipAll') &&
-  runs.some((run) => run.id === id && run.beganAtMs < setup.downUntilMs);
+  skipsAll(setup) && runs.some((run) => run.id === id && run.beganAtMs < setup.downUntilMs);
+
+/** Crashes block a stream too. Their runs may have had effects. */
+const isSkippedAfterCrashes = ({ plan: { setup }, runs }: Outcome, { id }: Item): boolean =>
+  skipsAll(setup) && runs.filter((run) => run.id === id).length === setup.maxAttempts;
+
+const skipsAll = ({ acts }: Outcome['plan']['setup']): boolean =>
+  acts.some((act) => act.kind === 'unblock' && act.by === 'skipAll');
 
 function onceEach(outcome: Outcome) {
   return each(outcome.plan.items, (item) => {
@@ -55,6 +61,7 @@ function onceEach(outcome: Outcome) {
     if (isLost(outcome, item)) return false;
     const letter = outcome.letters.find(({ id }) => id === item.id);
     if (letter && isSkipped(outcome, item)) return length > 0 && `${item.id} was skipped, and ran`;
+    if (letter?.reason === 'skipped' && isSkippedAfterCrashes(outcome, item)) return false;
     if (letter) return `${item.id} became a dead letter (${letter.reason})`;
     return length === 0 && `${item.id} was never handled`;
   });
