@@ -17,6 +17,7 @@ import {
   type DeadLetterInfo,
   isSubscription,
   ownTopicOf,
+  parseDeadLetter,
   withDivertingSource,
 } from '../../shared/failures/redrive/parse.ts';
 import { consumesSequence } from '../../shared/failures/redrive/reasons.ts';
@@ -409,7 +410,9 @@ async function recordDecision(
       as === 'accept-new' ? await findRuns?.(info, letter ?? stored?.recordOf(info)) : undefined;
     // A redrive does not publish a message that a replay has handled.
     if (runs?.isHandled) return { kind: 'settled', note: 'but not sent: a replay has handled it' };
-    if (info.documentId !== undefined) return await writeDecision(parts, info, info.documentId);
+    const latest = as === 'accept-new' ? asLatest(info, stored?.recordOf(info)) : info;
+    if (latest.documentId !== undefined)
+      return await writeDecision(parts, latest, latest.documentId);
     if (as === 'keep-old') return { kind: 'settled' };
     // Protection: a redrive finds the dedup record without being told the consumer.
     for (const id of new Set([runs?.recordIds ?? [], recordOf?.(info) ?? []].flat())) {
@@ -422,6 +425,18 @@ async function recordDecision(
     rethrowUnless(error, 'RECORD_UNREADABLE');
     return left(textOf(error));
   }
+}
+
+/** A copy may be from an earlier failure of a message that has become a conflict since. */
+function asLatest(info: DeadLetterInfo, record: DeadLetterRecord | undefined): DeadLetterInfo {
+  if (record?.reason !== 'conflict' || info.reason === 'conflict') return info;
+  const { message } = info.deadLetter;
+  const attributes = {
+    ...message.attributes,
+    [attribute.deadReason]: record.reason,
+    [attribute.deadDetail]: record.detail,
+  };
+  return parseDeadLetter({ ...info.deadLetter, message: { ...message, attributes } });
 }
 
 async function writeDecision(

@@ -97,7 +97,10 @@ test('the work of a renamed subscription holds back a change of its successor', 
   await leave(ptk, postpone);
   const start = (consumer: string) =>
     ptk.subscribe('crm-sync', postpone, { topic: 'crm', consumer });
-  await (await start('crm')).close();
+  const successor = await start('crm');
+  // Waits for its registration.
+  await ptk.settled();
+  await successor.close();
   await ptk.pubsub.subscription('crm').delete();
   await expect(start('new')).rejects.toThrow(/stored retries .* consumer remove crm --force$/);
 });

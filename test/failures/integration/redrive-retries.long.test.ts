@@ -221,16 +221,19 @@ test('a dead letter whose retry has failed is found by the next redrive', async 
   expect([(await redrive()).told, handled]).toEqual([[retried], ['a']]);
 });
 
-test('a redrive accepts a conflict, even if the copy has another reason', async () => {
-  const { ptk, handled, idle, fail, redrive } = await shop();
-  await fail(['a']);
-  await ptk.pubsub
-    .topic('orders')
-    .publishMessage({ data: Buffer.from('b'), attributes: { 'ptk-key': 'a' } });
-  await expect.poll(() => handled).toEqual(['b']);
-  await ptk.deadLetters.retry({ consumer: 'billing' });
-  await idle();
-  expect(await ptk.deadLetters.count({ reason: 'conflict' })).toBe(1);
-  await redrive();
-  expect(handled).toEqual(['b', 'a']);
-});
+test.each([{}, { topic: 'orders' }])(
+  'a redrive with %j accepts a conflict, even if the copy has another reason',
+  async (more) => {
+    const { ptk, handled, idle, fail, redrive } = await shop();
+    await fail(['a']);
+    await ptk.pubsub
+      .topic('orders')
+      .publishMessage({ data: Buffer.from('b'), attributes: { 'ptk-key': 'a' } });
+    await expect.poll(() => handled).toEqual(['b']);
+    await ptk.deadLetters.retry({ consumer: 'billing' });
+    await idle();
+    expect(await ptk.deadLetters.count({ reason: 'conflict' })).toBe(1);
+    await redrive(more);
+    await expect.poll(() => handled).toEqual(['b', 'a']);
+  },
+);

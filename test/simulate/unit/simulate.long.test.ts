@@ -52,6 +52,8 @@ const seeds = (from: number, count: number) =>
  * 1013036: the transaction of a batch that `close` has started conflicts.
  * 1015416: every sweep of a stream crashes its process.
  * 1017364: a message crashes a stream's batch and then a run of its own, which the check must allow.
+ * 6000000504: the copy of a conflict is from an earlier failure of its message.
+ * 8000000462: crashes block a stream, which an operator then skips.
  * 8000004371: a worker that was frozen during a replay runs the first message of a stream.
  * 8000000842: a forced removal cannot look up a subscription that was paused and deleted.
  * 8000001744: an idle receiver's last read of the pause has failed.
@@ -108,9 +110,9 @@ const rare = [
   1_798_392_212_406, 1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134, 1_798_393_200_426,
   7_000_125_491, 7_000_125_981, 7_000_125_994, 7_000_126_801, 7_000_127_189, 7_000_128_588,
   7_000_132_337, 7_000_250_961, 7_000_252_254, 7_000_255_625, 7_000_501_651, 7_000_502_175,
-  2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 8_000_004_371, 8_000_000_842,
-  8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818, 8_074_318_743, 594_550_369,
-  594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
+  2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 6_000_000_504, 8_000_000_462,
+  8_000_004_371, 8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818,
+  8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {
