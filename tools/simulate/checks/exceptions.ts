@@ -51,6 +51,7 @@ export const exceptions = {
   orderChangedByOther: 'A replay or another retry changes the order without a warning',
   renumberedByRedrive: 'The retry of a redriven message does not repeat the warning of the redrive',
   streamRetryInOutage: 'The retry of a stream waits for the database',
+  repeatInShadow: 'Shadow mode repeats a message',
   repeatInOutage: 'A message repeats if it runs during an outage',
   waitsForOperator:
     "A stream waits for an operator if it is blocked, or Pub/Sub's policy has taken a message",

@@ -39,12 +39,13 @@ function checkRetryOfStream(outcome: Outcome): Checked {
   );
 }
 
-/** Shadow mode and `onOutage: 'open'` let duplicates through during an outage. */
+/** Shadow mode lets duplicates through, and so does `onOutage: 'open'` during an outage. */
 function mayRepeat(outcome: Outcome, [first, next]: readonly [Run, Run]): boolean {
   const isUnguarded = [first, next].some(({ call }) => meetsOutage(outcome, spanOf(outcome, call)));
   return (
     excused('stopBeforeRecord', !first.call.machine.isAlive()) ||
-    excused('repeatInOutage', isUnguarded)
+    excused('repeatInOutage', isUnguarded) ||
+    excused('repeatInShadow', outcome.plan.setup.withoutDatabase === 'shadow')
   );
 }
 
