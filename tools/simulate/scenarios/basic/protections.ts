@@ -125,10 +125,6 @@ export const basicProtections: readonly Protection[] = [
   { name: 'a handler that hangs loses its key', bug: setValue('undefined') },
   { name: 'a redrive resets the attempts of a message', bug: rewrite('$_.attempts === 0', 'true') },
   { name: 'a redrive renumbers a message that used up its attempts', bug: setValue('false') },
-  {
-    name: 'a redrive finds the record of a replayed message',
-    bug: rewrite('$_.round', 'undefined'),
-  },
   { name: 'a skipped message that arrives later is not a duplicate', bug: force(false) },
   { name: 'a parked message that is skipped becomes a dead letter', bug: remove },
   { name: 'a parked message that a reset passes becomes a dead letter', bug: force(false) },

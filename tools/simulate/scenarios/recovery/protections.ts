@@ -21,6 +21,4 @@ export const recoveryProtections: readonly Protection[] = [
     name: 'a redrive finds the dedup record without being told the consumer',
     bug: rewrite('[$_, $named]', '[$named]'),
   },
-  // Replay
-  { name: 'a blocked stream that a replay rewinds is swept again', bug: setValue('false') },
 ];

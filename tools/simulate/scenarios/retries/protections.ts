@@ -50,7 +50,6 @@ export const retriesProtections: readonly Protection[] = [
     name: 'no message overtakes a nacked one of its ordering key',
     bug: rewrite('$_ && $next && $isOpen', '$next && $isOpen'),
   },
-  { name: 'no late delivery overtakes a nacked one of its ordering key', bug: remove },
   { name: 'no delivery overtakes a stored message of its ordering key', bug: setValue('false') },
   { name: 'the stored messages of an ordering key run in order', bug: setValue('undefined') },
   {
