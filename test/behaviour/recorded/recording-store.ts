@@ -41,6 +41,8 @@ function formatArguments(path: string, args: readonly unknown[]): string {
     return `${format(first)}${lock ? ' with row locks' : ''}`;
   }
   if (/\.(remove|unpark)$/.test(path)) return `${format(first)}${args[1] ? ' if unchanged' : ''}`;
+  if (path.endsWith('.postpone'))
+    return `${format(first)} ${format(record)}${expected ? ' if unchanged' : ''}`;
   return args
     .filter((arg) => arg !== undefined && typeof arg !== 'function')
     .map(format)

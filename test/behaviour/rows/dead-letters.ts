@@ -101,6 +101,7 @@ export const deadLetterRows: readonly Row[] = [
         ...['c', 'd'].map((name) => ({ name, group: 'other' })),
         'e',
       );
+      await advance(10 * second);
       await expectResult(['a']);
       isFixed = true;
       await advance(minute);

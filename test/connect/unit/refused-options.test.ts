@@ -17,7 +17,7 @@ const refusal = (text: RegExp) => ({
 describe.each(['subscribe', 'receive'] as const)('%s', (call) => {
   test.each([
     [{ dedup: { maxAttempts: 3 } }, /no option dedup\.maxAttempts;.* Use retry\.attempts$/],
-    [{ fifo: { maxAttempts: 0 } }, /Use retry\.attempts, and fifo\.onPoison: 'retry'/],
+    [{ fifo: { maxAttempts: 0 } }, /Use retry\.attempts, or omit it/],
     [{ dedup: { maxRunMs: 5_000 } }, /no option dedup\.maxRunMs;.* Use timeoutMs$/],
     [{ pull: { concurrency: 2 } }, /(Use|receive takes) concurrency/],
     [{ maxAttempts: 3 }, /Use retry\.attempts$/],

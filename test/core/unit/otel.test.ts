@@ -61,6 +61,7 @@ describe('dedup metrics in OpenTelemetry', () => {
     const {
       'ptk.store.duration{put ok}': ok,
       'ptk.store.duration{put conflict}': refused,
+      'ptk.store.duration{get ok}': read,
       ...counted
     } = await counts();
     expect(counted).toEqual({
@@ -71,7 +72,8 @@ describe('dedup metrics in OpenTelemetry', () => {
       'ptk.dedup.duplicates{hop}': 1,
       'ptk.dedup.conflicts{}': 1,
     });
-    expect([ok, refused]).toEqual([4, 5]);
+    // A conflict looks for its approval.
+    expect([ok, refused, read]).toEqual([4, 5, 1]);
   });
 
   test('count in-progress deliveries and lost leases', async () => {

@@ -1,7 +1,11 @@
 import { expect, test } from 'vitest';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { messageIdKey, payloadKey } from '../../../src/entry/keys.ts';
-import { nack } from '../../../src/shared/core/delivery.ts';
+import { createDedup } from '../../../src/low-level/dedup.ts';
+import { startPull } from '../../../src/low-level/pull.ts';
+import { system } from '../../../src/shared/core/time.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { storeOf } from '../../support/databases/store-under-test.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 
@@ -92,7 +96,17 @@ test("a redrive of a message without a key that Pub/Sub's policy forwarded is a 
     },
     retryPolicy: { minimumBackoff: { nanos: 1e6 }, maximumBackoff: { nanos: 1e6 } },
   });
-  const busy = await ptk.subscribe('billing', () => nack('early'));
+  // Like a service that stores no retries, this layer records its failures and nacks.
+  const parts = { system, log: silentLog };
+  const { records } = storeOf(ptk, system.clock).store;
+  const busy = startPull({
+    ...parts,
+    subscription: ptk.pubsub.subscription('billing'),
+    deadLetters: { publish: () => expect.unreachable() },
+    handle: createDedup({ ...parts, consumer: 'billing', store: records })(() =>
+      Promise.reject(new Error('planned')),
+    ),
+  });
   const mail = await consumer(ptk, 'mail');
   await Promise.all([publishPlain(ptk, 'a'), publishPlain(ptk, 'b')]);
   await expect.poll(() => waitingKeys('forwarded')).toEqual([undefined, undefined]);

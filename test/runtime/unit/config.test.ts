@@ -122,7 +122,7 @@ describe('the destination of a dead letter', () => {
     ['fifoCommand', 'nothing, on an emulator', emulated, undefined, 'stored'],
     ['fifo', 'a topic', { DEAD_LETTER_TOPIC: 'named' }, undefined, 'named, stored'],
     ['fifo', 'nothing, on an emulator', emulated, undefined, 'stored'],
-    ['dedup', 'Redis alone', redis, undefined, 'logged'],
+    ['dedup', 'Redis alone', redis, undefined, 'refused'],
   ])(
     'of %s with %s',
     async (program, _, variables, policyTopic, expected, database = undefined) => {
