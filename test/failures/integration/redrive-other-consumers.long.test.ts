@@ -3,10 +3,10 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import { messageIdKey, payloadKey } from '../../../src/entry/keys.ts';
 import { createDedup } from '../../../src/low-level/dedup.ts';
 import { startPull } from '../../../src/low-level/pull.ts';
-import { system } from '../../../src/shared/core/time.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { storeOf } from '../../support/databases/store-under-test.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
+import { patientSystem as system } from '../../support/time/patient-system.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 
 const { connectedAnew, environment, waitingKeys, backlog } = connections();
