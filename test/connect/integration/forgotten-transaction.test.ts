@@ -1,5 +1,7 @@
+import { once } from 'node:events';
+import { type AddressInfo, createServer, Socket } from 'node:net';
 import { setImmediate } from 'node:timers/promises';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test } from 'vitest';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 
@@ -60,6 +62,28 @@ test('a callback that a transaction has left behind may publish once the transac
   await publishing;
   await ptk.settled();
   expect(got).toEqual(['afterwards']);
+});
+
+test("a pool's socket that a transaction happens to open may publish from the callbacks of others", async () => {
+  const ptk = await connectedAnew();
+  const { got, handle } = recorder();
+  await ptk.subscribe('orders', handle);
+  const server = createServer((peer) => peer.end('row')).listen(0, '127.0.0.1');
+  onTestFinished(() => void server.close());
+  await once(server, 'listening');
+  const socket = new Socket();
+  const publishing = new Promise((resolve) =>
+    socket.once('data', () =>
+      resolve(setImmediate().then(() => ptk.publish('orders', { text: 'unrelated' }))),
+    ),
+  );
+  await ptk.transaction(async () => {
+    await once(socket.connect((server.address() as AddressInfo).port, '127.0.0.1'), 'connect');
+    await publishing;
+    await expect(ptk.publish('orders', { text: 'own' })).rejects.toMatchObject(refusal('publish'));
+  });
+  await ptk.settled();
+  expect(got).toEqual(['unrelated']);
 });
 
 test('a batch handler is inside its transaction until the promises in its array have settled', async () => {
