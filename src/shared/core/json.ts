@@ -9,6 +9,7 @@ export const maxJsonLevels = 100_000;
 /** Counts the levels of arrays and objects without parsing. The text need not be valid JSON. */
 export function isNestedDeeper(text: string, levels: number): boolean {
   if (text.length <= levels) return false;
+  if (countOf('[', text, levels) + countOf('{', text, levels) <= levels) return false;
   let depth = 0;
   for (let at = 0; at < text.length && depth <= levels; at++) {
     const code = text.charCodeAt(at);
@@ -17,6 +18,16 @@ export function isNestedDeeper(text: string, levels: number): boolean {
     else if (code === 0x5d /* ] */ || code === 0x7d /* } */) depth--;
   }
   return depth > levels;
+}
+
+/** Stops counting above `most`. */
+function countOf(character: string, text: string, most: number): number {
+  let count = 0;
+  for (let at = -1; count <= most; count++) {
+    at = text.indexOf(character, at + 1);
+    if (at === -1) break;
+  }
+  return count;
 }
 
 function endOfString(text: string, start: number): number {
