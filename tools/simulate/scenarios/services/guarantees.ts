@@ -22,6 +22,11 @@ function checkOrder(outcome: Outcome) {
   const isReplaced = (fate: Fate) =>
     (fate.isRolledBack || fate.publications.some(({ isTombstone }) => isTombstone)) &&
     fates.some((one) => one !== fate && one.item === fate.item && !one.isRolledBack);
+  const ranAfterSkip = ({ isRolledBack, effect, epoch }: Fate) =>
+    isRolledBack &&
+    outcome.commands.some(
+      (one) => one.reason === 'erased' && one.epoch === epoch && one.atMs < (effect?.atMs ?? 0),
+    );
   const ran = fates.filter(
     (one, index) =>
       ranHere(one) &&
@@ -36,7 +41,8 @@ function checkOrder(outcome: Outcome) {
           !excused('renamedStream', one.stream !== later.stream && one.isRolledBack) &&
           one.subscriber === later.subscriber &&
           one.turn > later.turn &&
-          !excused('renumberedMessage', isReplaced(one)),
+          !excused('renumberedMessage', isReplaced(one)) &&
+          !excused('skipAfterRestore', ranAfterSkip(one)),
       );
     return overtaken !== undefined && `${later.name} was handled before ${overtaken.item.id}`;
   });
