@@ -53,8 +53,9 @@ export async function createRetryPlanner(
   const ownerOf = async (letter: RetryCandidate): Promise<RetryOwner | undefined> => {
     // Only a published message can carry the time at which an old event was accepted.
     if (letter.consumer === '' || letter.reason === 'tooOld') return undefined;
-    const owner = await owners.ownerOf(letter);
     const source = letter.message?.source ?? '';
+    if (registrationOf(registry, source)?.lacksTicks) return undefined;
+    const owner = await owners.ownerOf(letter);
     // A retry would wait for a subscription that is gone and has no successor.
     return owner?.subscription === shortName(source) && (await isDeleted(source))
       ? undefined

@@ -125,7 +125,10 @@ export async function receive<Transaction>(
   );
   const bodies = createBodyBudget(system.clock, requestRunMs);
   const timers = needsWakeTimers(context)
-    ? startWakeTimers(context, () => wake(undefined))
+    ? startWakeTimers(context, () => {
+        controls.activity.noteTick();
+        return wake(undefined);
+      })
     : undefined;
   const wakes = createWakeUps(context, {
     subscription: shortName(name),
@@ -392,6 +395,7 @@ export async function receive<Transaction>(
     wakeNow: wakes.now,
     checkRetries: () => wakes.orNextTick(wakes.check()),
     async tick() {
+      controls.activity.noteTick();
       await Promise.all([refresh(false), checkPause()]);
       if (slots.isPaused()) return [];
       return current.passes.tick().finally(parts.beforeAnswer);

@@ -9,12 +9,13 @@ export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
   let earlier = noActivity;
   let open = { startMs: 0, handled: 0, failed: 0 };
   let lastHandledMs = 0;
+  let lastTickMs = 0;
   let isPaused = false;
   let onPause = () => {};
 
   const closeBucket = (nowMs: number): void => {
     const buckets = open.handled + open.failed > 0 ? [open] : [];
-    earlier = mergedActivity(earlier, { lastHandledMs, buckets }, nowMs);
+    earlier = mergedActivity(earlier, { lastHandledMs, lastTickMs, buckets }, nowMs);
     open = { startMs: Math.floor(nowMs / bucketMs) * bucketMs, handled: 0, failed: 0 };
   };
 
@@ -27,6 +28,11 @@ export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
     },
     /** 0 if this worker has handled no message. */
     lastHandledMs: () => lastHandledMs,
+    /** A tick, or a timer that stands in for one, has looked for the receiver's stored work. */
+    noteTick(): void {
+      lastTickMs = Math.floor(clock.nowMs());
+    },
+    hasTicked: () => lastTickMs > 0,
     hasUnreported: () => open.handled + open.failed + earlier.buckets.length > 0,
     /** Removes the counts for a write. */
     take(): Activity {

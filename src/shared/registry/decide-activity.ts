@@ -18,8 +18,10 @@ export function mergedActivity(one: Activity, other: Activity, nowMs: number): A
       failed: failed + (sum?.failed ?? 0),
     });
   }
+  const lastTickMs = Math.max(one.lastTickMs ?? 0, other.lastTickMs ?? 0);
   return {
     lastHandledMs: Math.max(one.lastHandledMs, other.lastHandledMs),
+    ...(lastTickMs > 0 && { lastTickMs }),
     buckets: [...sums.values()].sort((a, b) => a.startMs - b.startMs),
   };
 }
@@ -28,9 +30,10 @@ const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Numb
 
 /** The valid part of the activity in a stored registration. */
 export function activityIn(record: unknown): Activity {
-  const { lastHandledMs, buckets } = Object(Object(record).activity);
+  const { lastHandledMs, lastTickMs, buckets } = Object(Object(record).activity);
   return {
     lastHandledMs: isCount(lastHandledMs) ? lastHandledMs : 0,
+    ...(isCount(lastTickMs) && { lastTickMs }),
     buckets: (Array.isArray(buckets) ? buckets : [])
       .map(Object)
       .filter(({ startMs, handled, failed }) => [startMs, handled, failed].every(isCount))

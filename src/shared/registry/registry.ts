@@ -43,6 +43,8 @@ export type RegisteredSubscription = SubscriptionRegistration &
     readonly replay?: Replay | undefined;
     /** Its latest replay that has ended. */
     readonly endedReplay?: EndedReplay | undefined;
+    /** Whether it is a push receiver that has reported no tick for a day. */
+    readonly lacksTicks: boolean;
     /** Whether the worker that wrote the registration last has paused itself. */
     readonly isWorkerPaused: boolean;
     /**
@@ -56,6 +58,8 @@ export type RegisteredSubscription = SubscriptionRegistration &
         }
       | undefined;
   };
+
+const tickWithinMs = 86_400_000;
 
 type RegisteredDelays = DelayRegistration & { readonly service: RegisteredService };
 
@@ -121,7 +125,7 @@ export async function readRegistry(
       const { version, lastSeenAtMs } = service;
       const deadLetterTopic = service.deadLetterTopic || subscription.policyTopic;
       const writer = writerStateIn(record);
-      const { lastHandledMs, buckets } = activityIn(record);
+      const { lastHandledMs, lastTickMs = 0, buckets } = activityIn(record);
       const directive = directives.get(subscription.name || subscription.consumer);
       const flow = {
         history: historyIn(record),
@@ -129,6 +133,7 @@ export async function readRegistry(
         resumedAtMs: directive?.resumedMs,
         replay: directive?.replay,
         endedReplay: directive?.endedReplay,
+        lacksTicks: subscription.delivery === 'push' && lastSeenAtMs - lastTickMs > tickWithinMs,
         isWorkerPaused: writer?.isPaused ?? false,
         activity: writer && { lastHandledAtMs: lastHandledMs || undefined, buckets },
       };

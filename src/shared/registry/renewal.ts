@@ -29,7 +29,7 @@ export type Renewal = {
   isWriteDue(): boolean;
   /** Whether another instance keeps all records of this group current. */
   isLeftToOther(group: string): boolean;
-  /** Whether this worker has counts or a pause to report now, whoever keeps the record current. */
+  /** Whether this worker has counts, a pause or its first tick to report now, whoever keeps the record current. */
   isReportDue(): boolean;
   /** Makes the unreported counts due, because the worker is about to stop. */
   hurry(): void;
@@ -73,12 +73,13 @@ export function createRenewal(
    * read.
    */
   let written: Pick<Stored<ServiceRecord>, 'version' | 'record'> | undefined;
-  /** This worker's last attempt to report, and the pause that it has reported. */
-  const report = { atMs: Number.NEGATIVE_INFINITY, waitMs: 0, isPaused: false };
+  /** This worker's last attempt to report, and the states that it has reported. */
+  const report = { atMs: Number.NEGATIVE_INFINITY, waitMs: 0, isPaused: false, hasTicked: false };
 
   const isReportDue = (): boolean =>
     activity !== undefined &&
     (activity.isPaused() !== report.isPaused ||
+      activity.hasTicked() !== report.hasTicked ||
       (activity.hasUnreported() && Math.abs(clock.nowMs() - report.atMs) >= report.waitMs));
 
   /** The group of the instance that wrote the record, if that was another one. */
@@ -95,7 +96,9 @@ export function createRenewal(
     };
     const isReporting = isReportDue();
     const isPaused = activity?.isPaused() ?? false;
-    if (isReporting) Object.assign(report, { atMs: clock.nowMs(), waitMs: retryMs, isPaused });
+    const hasTicked = activity?.hasTicked();
+    if (isReporting)
+      Object.assign(report, { atMs: clock.nowMs(), waitMs: retryMs, isPaused, hasTicked });
     const store = await open();
     if (!store) return 0;
     let expected = written;

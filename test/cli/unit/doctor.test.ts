@@ -78,6 +78,7 @@ function registered(
     storesDeadLetters: true,
     pausedSinceMs: undefined,
     isWorkerPaused: false,
+    lacksTicks: false,
     activity: { lastHandledAtMs: undefined, buckets: [] },
     status: 'up',
     service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] },

@@ -19,11 +19,11 @@ const { connectedAnew, environment, emulator, backlog } = connections();
  * The consumer `billing` of `orders`, which refuses the texts in `refused`, and the subscription
  * `mail`, which nobody reads. The dead-letter subscription is in memory.
  */
-async function shop() {
-  const ptk = await connectedAnew();
+async function shop(delivery: 'subscribe' | 'receive' = 'subscribe') {
+  const ptk = await connectedAnew(delivery === 'receive' ? { cpu: 'requests' } : {});
   const project = `projects/${ptk.projectId}`;
   const [handled, refused] = [[] as string[], new Set<string>()];
-  const billing = await ptk.subscribe(
+  const billing = await ptk[delivery](
     'billing',
     (message) =>
       refused.has(message.text()) ? deadLetter('refused') : void handled.push(message.text()),
@@ -137,6 +137,20 @@ test('a redrive to a named topic publishes', async () => {
   await fail(['a']);
   expect((await redrive({ topic: 'orders' })).told).toEqual(['accepted']);
   expect([handled, backlog('mail')]).toEqual([['a'], 2]);
+});
+
+test('a redrive publishes for a push service without ticks, which would never run a retry', async () => {
+  const { handled, fail, redrive } = await shop('receive');
+  await fail(['a']);
+  expect([(await redrive()).told, handled]).toEqual([['accepted'], ['a']]);
+});
+
+test('a redrive leaves the retry to a push service that has had a tick', async () => {
+  const { ptk, fail, redrive } = await shop('receive');
+  await fail(['a']);
+  await ptk.tick();
+  const told = async () => (await redrive({ dryRun: true })).told;
+  await expect.poll(told).toEqual([`would be ${retried}`]);
 });
 
 test('a redrive leaves the dead letter of a deleted subscription, and asks for a topic', async () => {

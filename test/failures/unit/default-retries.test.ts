@@ -130,12 +130,18 @@ describe('a stream whose message has failed ten times', () => {
 });
 
 describe('a push service in which no timer or task runs stored work', () => {
-  async function receiving(handle: (message: { key: string }) => unknown, metadata = {}) {
+  async function receiving(
+    handle: (message: { key: string }) => unknown,
+    metadata = {},
+    options = {},
+  ) {
     const service = virtualService({ callMs: 1, metadata });
     const { ptk } = service.start({ relay: false, cpu: 'requests' });
-    const receiver = await service.settled(ptk.receive('orders', handle, { token: 'platform' }));
+    const receiver = await service.settled(
+      ptk.receive('orders', handle, { token: 'platform', ...options }),
+    );
     /** Pushes a message until it is acked, or its subscription would have deleted it. */
-    const push = async (id: string, attributes = {}, everyMs = 300) => {
+    const push = async (id: string, attributes = {}, everyMs = 300, forMs = 10 * minute) => {
       const publishTime = new Date(service.nowMs()).toISOString();
       const message = {
         messageId: id,
@@ -144,7 +150,7 @@ describe('a push service in which no timer or task runs stored work', () => {
         attributes: { 'ptk-key': id, ...attributes },
       };
       const event = () => receiver.event({ id, specversion: '1.0', data: { message } });
-      for (const endMs = service.nowMs() + 10 * minute; service.nowMs() < endMs;) {
+      for (const endMs = service.nowMs() + forMs; service.nowMs() < endMs;) {
         const [sent] = await service.settled(Promise.allSettled([event()]));
         if (sent.status === 'fulfilled') return;
         await service.advance(everyMs);
@@ -164,5 +170,34 @@ describe('a push service in which no timer or task runs stored work', () => {
     await push('b', { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '2' });
     await push('a', { 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': '1' });
     expect(runs).toEqual(['a', 'b', 'b', 'b']);
+  });
+
+  const at = (seq: number) => ({ 'ptk-stream': 's', 'ptk-epoch': '1', 'ptk-seq': String(seq) });
+
+  test.each([
+    ['that was pushed', 'a', {}],
+    ['that was parked', 'b', {}],
+    ['whose back-off is short', 'a', { retry: { minMs: 1, maxMs: 1_000 } }],
+  ])('retries the head of a blocked stream %s', async (_, failing, options) => {
+    const runs: string[] = [];
+    const failures = () => runs.filter((key) => key === failing).length;
+    const handle = ({ key }: { key: string }) => {
+      runs.push(key);
+      if (key === failing && failures() < 13) throw new Error('down');
+    };
+    const { push } = await receiving(handle, {}, options);
+    await push('c', at(3));
+    await push('b', at(2));
+    await push('a', at(1), 20_000, 60 * minute);
+    expect([[...new Set(runs)], failures()]).toEqual([['a', 'b', 'c'], 13]);
+  });
+
+  test('acks the head of a blocked stream once it has ticks', async () => {
+    const { service, ptk, push } = await receiving(() => Promise.reject(new Error('down')));
+    await service.settled(ptk.tick());
+    const startMs = service.nowMs();
+    await push('a', at(1), 20_000, 60 * minute);
+    expect(service.nowMs() - startMs).toBeLessThan(20 * minute);
+    expect(await service.settled(ptk.streams.blocked())).toHaveLength(1);
   });
 });

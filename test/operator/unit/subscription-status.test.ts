@@ -22,6 +22,7 @@ function registered(more: Partial<RegisteredSubscription>): RegisteredSubscripti
     service: { ...own, program: 'connect', name: '', revision: '', project: 'shop', queues: [] },
     pausedSinceMs: undefined,
     isWorkerPaused: false,
+    lacksTicks: false,
     activity: { lastHandledAtMs: undefined, buckets: [] },
     ...more,
   };

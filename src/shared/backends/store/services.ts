@@ -75,6 +75,8 @@ export type ActivityBucket = {
 export type Activity = {
   /** 0 if no message was handled yet. */
   readonly lastHandledMs: number;
+  /** Absent until a receiver has had a tick. */
+  readonly lastTickMs?: number;
   readonly buckets: readonly ActivityBucket[];
 };
 

@@ -131,13 +131,11 @@ export function withoutWakeUps(plan: Plan): Plan {
       ]),
     ),
   }));
-  // A blocked stream needs a tick. So does a message that is stored to spare a policy's deliveries.
-  const subscribers = plan.setup.subscribers.map((one) => ({ ...one, hasNoOnPoison: false }));
   return {
     ...plan,
     setup: {
       ...plan.setup,
-      subscribers,
+      // A message that is stored to spare a policy's deliveries needs a tick.
       hidesAttempts: true,
       hasWakeUps: false,
       hasTicks: false,

@@ -27,6 +27,7 @@ export const serverlessProtections: readonly Protection[] = [
   },
   { name: 'a failed message is stored only if something will run it', bug: setValue('wait') },
   { name: 'an early message leaves the retry of the head to its redelivery', bug: remove },
+  { name: 'without ticks, redeliveries retry a blocked stream', bug: setValue('undefined') },
   { name: 'a pass runs retried dead letters', bug: force(false) },
   { name: 'a wake-up runs the relay', bug: force(false) },
   { name: 'a tick runs the relay', bug: rewrite('$_.pass()', 'Promise.resolve([])') },
