@@ -132,6 +132,7 @@ test('the seeds that once revealed a fault keep every guarantee', {
 test.each([
   ['a redrive meets the unfinished run of another message', 6_000_092_099],
   ['an owner of retries steps down behind a dead process', 736_325],
+  ['a stream fails on both versions in turn', 41_701_310],
 ])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);

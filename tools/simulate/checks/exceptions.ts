@@ -22,6 +22,8 @@ export const exceptions = {
   unreadSubscription:
     "Pub/Sub's back-off applies until a push service, or a worker of 0.7.0, has read its subscription",
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
+  backOffInPreviousRelease:
+    'Without `retry`, a worker of 0.7.0 does not store the back-off of a stream, so one attempt is early',
   outdatedResume: 'A slow `resume` ends the back-off of a later message',
   diagnosisAfterFault: 'After a fault, a diagnosis names a cause that only the records show',
   closeGivesUp: 'Under faults, `flush` and `close` leave messages to a relay, with a warning',

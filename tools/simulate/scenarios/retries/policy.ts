@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { currentLibrary } from '../../toolkit/library.ts';
 import { minute } from '../basic/plan.ts';
 import type { Run } from './outcome.ts';
@@ -8,6 +9,10 @@ import { hour, type Subscriber } from './plan.ts';
 const defaultRetry = { attempts: 25, minMs: 1_000, maxMs: hour };
 export const defaultStreamAttempts = 10;
 
+/** For two runs of a stream's message under a subscription without `retry`. */
+export const losesBackOff = (failed: Pick<Run, 'machine'>, next: Pick<Run, 'machine'>): boolean =>
+  excused('backOffInPreviousRelease', isOfPreviousRelease(failed) && !isOfPreviousRelease(next));
+
 /** The attempts after which a message becomes a dead letter, or its stream is blocked. */
 export const limitOf = ({ retry }: Subscriber, stream: string | undefined): number =>
   retry?.attempts ?? (stream === undefined ? defaultRetry.attempts : defaultStreamAttempts);
@@ -16,7 +21,7 @@ export const limitOf = ({ retry }: Subscriber, stream: string | undefined): numb
 export const blocksStream = ({ subscriber, stream }: Pick<Run, 'subscriber' | 'stream'>): boolean =>
   stream !== undefined && subscriber.hasNoOnPoison === true;
 
-export const isOfPreviousRelease = ({ machine }: Run): boolean =>
+export const isOfPreviousRelease = ({ machine }: Pick<Run, 'machine'>): boolean =>
   machine.library !== currentLibrary;
 
 /** The wait after a failed run, which jitter chooses from this range. */

@@ -18,7 +18,7 @@ import {
   type Run,
   wasTroubled,
 } from './outcome.ts';
-import { backOffOf, blocksStream, isOfPreviousRelease, limitOf } from './policy.ts';
+import { backOffOf, blocksStream, isOfPreviousRelease, limitOf, losesBackOff } from './policy.ts';
 
 /** A process records the end of a run within this time, unless something goes wrong. */
 const recordedMs = 500;
@@ -49,8 +49,7 @@ const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
 /** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
 function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run, next: Run): number {
   const { retry, hasNoPolicy } = run.subscriber;
-  // Without `retry`, the previous release does not store the back-off of a stream.
-  if (run.stream && !retry && isOfPreviousRelease(run) && !isOfPreviousRelease(next)) return 0;
+  if (run.stream && !retry && losesBackOff(run, next)) return 0;
   // A push service learns the URL for its wake-ups from its subscription.
   const isNacked = () =>
     nacksFailures ||

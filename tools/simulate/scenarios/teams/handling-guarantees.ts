@@ -4,6 +4,7 @@ import { byDelivery, nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
+import { losesBackOff } from '../retries/policy.ts';
 import {
   firstPublicationOf,
   type Letter,
@@ -178,6 +179,7 @@ export const handlingPromises: readonly SimulatedPromise<Outcome>[] = [
         const afterMs = next.beganAtMs - failed.beganAtMs;
         return (
           afterMs < leastMs &&
+          !losesBackOff(failed, next) &&
           `${nameOf(next)} ran again ${afterMs} ms after its failure ${failures}`
         );
       }),
