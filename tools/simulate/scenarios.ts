@@ -15,14 +15,17 @@ import { promises as isolationPromises } from './scenarios/isolation/guarantees.
 import { planOf as isolationPlanOf } from './scenarios/isolation/random-plan.ts';
 import { simulate as simulateIsolation } from './scenarios/isolation/run.ts';
 import { situations as isolationSituations } from './scenarios/isolation/situations.ts';
+import { withAim as withOutageAim } from './scenarios/outage/aimed-plans.ts';
 import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
 import { planOf as outagePlanOf, upgradePlanOf } from './scenarios/outage/plan.ts';
 import { simulate as simulateOutage } from './scenarios/outage/run.ts';
 import { situations as outageSituations } from './scenarios/outage/situations.ts';
+import { withAim as withRecoveryAim } from './scenarios/recovery/aimed-plans.ts';
 import { promises as recoveryPromises } from './scenarios/recovery/guarantees.ts';
 import { planOf as recoveryPlanOf } from './scenarios/recovery/plan.ts';
 import { simulate as simulateRecovery } from './scenarios/recovery/run.ts';
 import { situations as recoverySituations } from './scenarios/recovery/situations.ts';
+import { withAim as withRetriesAim } from './scenarios/retries/aimed-plans.ts';
 import { withDefaultPolicy } from './scenarios/retries/default-plans.ts';
 import { promises as retriesPromises } from './scenarios/retries/guarantees.ts';
 import { withHazards } from './scenarios/retries/handler-faults.ts';
@@ -157,7 +160,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 2,
   }),
   retries: scenario({
-    planOf: (seed) => withDefaultPolicy(withHazards(retriesPlanOf(seed))),
+    planOf: (seed) => withRetriesAim(withDefaultPolicy(withHazards(retriesPlanOf(seed)))),
     simulate: simulateRetries,
     promises: retriesPromises,
     situations: retriesSituations,
@@ -197,7 +200,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 3,
   }),
   outage: scenario({
-    planOf: outagePlanOf,
+    planOf: (seed) => withOutageAim(outagePlanOf(seed)),
     simulate: simulateOutage,
     promises: outagePromises,
     situations: outageSituations,
@@ -205,7 +208,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 1,
   }),
   recovery: scenario({
-    planOf: recoveryPlanOf,
+    planOf: (seed) => withRecoveryAim(recoveryPlanOf(seed)),
     simulate: simulateRecovery,
     promises: recoveryPromises,
     situations: recoverySituations,

@@ -181,7 +181,9 @@ export const checkingForMissedReplay =
     const hasNotRun =
       verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
     const isNew = (directive().replay ?? known)?.atMs !== known?.atMs;
-    return hasNotRun && isNew ? nack('storeUnavailable', 1_000) : verdict;
+    // Protection: a worker that may have missed a replay does not ack a finished message.
+    if (hasNotRun && isNew) return nack('storeUnavailable', 1_000);
+    return verdict;
   };
 
 /** @returns a wrapper whose handler throws STORE_UNAVAILABLE and RECORD_UNREADABLE */

@@ -45,6 +45,16 @@ export const isCalm = ({
 export const hasNoCopies = (plan: TroubledPlan): boolean =>
   isCalm(plan) && plan.broker.duplicate === 0 && plan.broker.lostAck === 0;
 
+/** The plan without any fault of a call, a delivery, a process or a clock. */
+export const withoutFaults = <Plan extends TroubledPlan>(plan: Plan): Plan => ({
+  ...plan,
+  disasters: [],
+  broker: calmBroker,
+  calls: calmCalls,
+  handler: { ...plan.handler, killed: 0, frozen: 0 },
+  skewsMs: plan.skewsMs.map(() => 0),
+});
+
 export type Choices = Dice & {
   pick<T>(...all: readonly [T, ...T[]]): T;
   some<T>(least: number, most: number, make: (index: number) => T): T[];

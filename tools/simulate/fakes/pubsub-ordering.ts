@@ -24,8 +24,7 @@ export type OrderedParts = {
 type Key = { readonly messages: Taken[]; isOutstanding: boolean };
 
 const largestBatch = 4;
-/** The messages of one batch may arrive this far apart. */
-const longestGapMs = 400;
+const defaultGapMs = 400;
 
 /**
  * Delivers by ordering key as Pub/Sub does (docs/internals/facts.md, A.6). A key has one
@@ -38,13 +37,17 @@ export function createOrderedDelivery(parts: OrderedParts): (taken: Taken) => vo
   const { time, dice } = parts;
   const keys = new Map<string, Key>();
 
-  const handOver = (receiver: Receiver, [first, ...rest]: readonly (() => void)[]): void => {
+  const handOver = (
+    receiver: Receiver,
+    gapMs: number,
+    [first, ...rest]: readonly (() => void)[],
+  ): void => {
     if (!first) return;
     first();
-    if (dice.isBelow(0.7)) handOver(receiver, rest);
+    if (dice.isBelow(0.7)) handOver(receiver, gapMs, rest);
     else
-      time.at(time.nowMs() + dice.below(longestGapMs), () =>
-        receiver.machine.here(() => handOver(receiver, rest)),
+      time.at(time.nowMs() + dice.below(gapMs), () =>
+        receiver.machine.here(() => handOver(receiver, gapMs, rest)),
       );
   };
 
@@ -66,11 +69,12 @@ export function createOrderedDelivery(parts: OrderedParts): (taken: Taken) => vo
       );
       const receiver = batch[0] && parts.receiverOf(batch[0].subscription);
       if (!receiver) return send(key, 1_000);
+      const gapMs = batch[0]?.subscription.longestGapMs ?? defaultGapMs;
       let open = batch.length;
       const deliveries = batch.map((taken) =>
         parts.lease(taken, receiver, () => --open === 0 && afterBatch(key, batch)),
       );
-      receiver.machine.here(() => handOver(receiver, deliveries));
+      receiver.machine.here(() => handOver(receiver, gapMs, deliveries));
     });
   };
 

@@ -80,6 +80,8 @@ export type Subscription = {
   readonly hasNoPolicy?: boolean;
   /** The minimum back-off of the subscription's retry policy. */
   readonly minBackOffMs?: number | undefined;
+  /** The messages of one batch of an ordering key may arrive this far apart. */
+  readonly longestGapMs?: number | undefined;
   /** A retry policy whose back-off doubles with each failed delivery, as in the emulator. */
   readonly doublingBackOff?: DoublingBackOff | undefined;
   /** The dead-letter policy removes a message after this many deliveries. */

@@ -46,6 +46,7 @@ export function openOn(
   {
     store,
     limitsOf,
+    namesDatabase = true,
     ...options
   }: Pick<
     ConnectOptions,
@@ -60,13 +61,16 @@ export function openOn(
   > & {
     /** `connect` has no options for these, so they are given to its runtime. */
     readonly limitsOf?: (subscription: string) => Limits | undefined;
+    /** Otherwise a program with Redis learns only later that it has a database. */
+    readonly namesDatabase?: boolean;
   },
   variables: Environment = environment,
 ) {
   const { configOfOptions, createRuntime, toolkitOf } = machine.library;
   // The runtime reaches Redis and Pub/Sub through its ports, and calls neither of these clients.
   const unused = {} as never;
-  const keys = store !== undefined && store !== 'firestore' && { store, redis: unused, firestore };
+  const keys = store !== undefined &&
+    store !== 'firestore' && { store, redis: unused, ...(namesDatabase && { firestore }) };
   const config = configOfOptions(
     { projectId, ...options, ...keys },
     { ...variables, GAE_SERVICE: 'default' },

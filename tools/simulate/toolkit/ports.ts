@@ -25,6 +25,8 @@ export type Services = {
   readonly connections?: number | undefined;
   /** Replaces the machine's own calls to Firestore, so that only the database can be down. */
   readonly callDatabase?: Connection['call'];
+  /** Replaces the transit of the snapshots of Firestore's listeners, so that they can be late. */
+  readonly notify?: Connection['here'];
 };
 
 /** A machine with its clients. */
@@ -55,7 +57,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
   const pool = connections && { handlerSlots: machine.library.createSemaphore(connections) };
   const firestore = documentsClient(services.documents, {
     call: services.callDatabase ?? call,
-    here,
+    here: services.notify ?? here,
     pause: (ms) => pause(system.clock, ms),
   });
   const inRedis = <Port extends object>(port: Port) => machine.reach(port, 'STORE_UNAVAILABLE');

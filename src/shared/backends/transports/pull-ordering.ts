@@ -134,7 +134,7 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const nacked = idsOf(isAcked ? queue : [delivery, ...queue]);
       const { ids = [], redelivered } = failed.get(key) ?? {};
       const again = { ids: [...nacked, ...ids.slice(redelivered)], redelivered: 0 };
-      // No late delivery overtakes a nacked one of its ordering key.
+      // Protection: no late delivery overtakes a nacked one of its ordering key.
       if (nacked.length > 0) expectAgain(key, again);
     },
     /** The message that waits directly behind the head of a queue. */

@@ -61,6 +61,7 @@ export const replay: RareCase = async (layer, request) => {
  * write in case this process dies, and after it in case a sweep has seen the block meanwhile.
  */
 async function move(layer: FifoLayer, { position, current }: TurnRequest, write: Cursor) {
+  // Protection: a blocked stream that a replay rewinds is swept again.
   const liftsBlock = Boolean(current?.record.blocked && !write.blocked);
   if (liftsBlock) await sweepSoon(layer, position.stream);
   const { kind } = await writeCursor(layer, position.stream, write, current);

@@ -78,6 +78,9 @@ export type Setup = {
    * reaches the database later during the same push.
    */
   readonly outageAfterSeekMs: number;
+  readonly onOutage?: 'open';
+  /** A listener reports the replay only after the first replayed message has arrived. */
+  readonly hasLateListeners?: boolean;
   readonly acts: readonly Act[];
 };
 

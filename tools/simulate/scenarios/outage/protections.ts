@@ -38,6 +38,8 @@ export const outageProtections: readonly Protection[] = [
     name: 'a replayed stream waits for its first replayed message',
     bug: rewrite('$_ ?? $sequence', '$sequence'),
   },
+  { name: 'a worker that may have missed a replay does not ack a finished message', bug: remove },
+  { name: 'a blocked stream that a replay rewinds is swept again', bug: setValue('false') },
   { name: 'a run ends when a replay begins', bug: remove },
   {
     name: 'a replay includes a delayed message by its publish time',

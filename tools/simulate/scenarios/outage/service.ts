@@ -38,7 +38,7 @@ export interface Service extends Stage {
   readonly strike: Strike;
   readonly deadLetterTopic?: ConnectOptions['deadLetterTopic'];
   /** Pub/Sub as a machine reaches it. */
-  pubsubOf(machine: Machine): Pick<Services, 'broker' | 'publisher' | 'flowControl'>;
+  pubsubOf(machine: Machine): Pick<Services, 'broker' | 'publisher' | 'flowControl' | 'notify'>;
 }
 
 export interface HandlerContext {
@@ -49,7 +49,10 @@ export interface HandlerContext {
 
 /** What a worker subscribes with. */
 export interface Program {
-  readonly options: Pick<SubscribeOptions, 'concurrency' | 'dedup' | 'fifo' | 'retry'> & {
+  readonly options: Pick<
+    SubscribeOptions,
+    'concurrency' | 'dedup' | 'fifo' | 'retry' | 'onOutage'
+  > & {
     readonly transaction: boolean;
   };
   readonly limits: Limits;

@@ -7,6 +7,7 @@ import { handlerStops } from '../../engine/process-faults.ts';
 import { untilDone } from '../../engine/retry-until-done.ts';
 import type { Host } from '../../toolkit/ports.ts';
 import { gapTimeoutMs } from '../../toolkit/settings.ts';
+import { withLateListeners } from './late-listeners.ts';
 import { type Item, subscriptionName } from './plan.ts';
 import type { World } from './run.ts';
 import { openIn, type Program } from './service.ts';
@@ -31,6 +32,7 @@ const brokerOf = ({ broker, plan, beginOutage }: World): World['broker'] => ({
 export const pubsubOf = (world: World, machine: Machine) => ({
   broker: brokerOf(world),
   publisher: publisherOf(world, machine),
+  ...(world.plan.setup.hasLateListeners && withLateListeners(world, machine, brokerOf(world))),
 });
 
 /**
@@ -76,12 +78,13 @@ function handlerOf(world: World, { machine, firestore }: Host, place: number): P
 
 export function programOf(world: World, host: Host, place: number): Program {
   const { transaction, concurrency, onPoison, maxAttempts } = world.plan.setup;
-  const { leaseMs, storeTimeoutMs } = world.plan.setup;
+  const { leaseMs, storeTimeoutMs, onOutage } = world.plan.setup;
   return {
     handle: handlerOf(world, host, place),
     options: {
       transaction,
       concurrency,
+      ...(onOutage && { onOutage }),
       dedup: { leaseMs, storeTimeoutMs },
       fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison },
     },

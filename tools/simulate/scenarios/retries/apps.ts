@@ -69,7 +69,7 @@ export function startApp(world: World, place: number): App {
       store,
       relay: true,
       numbering: isCompact ? 'compact' : 'outbox',
-      deadLetterTopic: 'dead',
+      ...(plan.setup.namesOnlyRedis ? { namesDatabase: false } : { deadLetterTopic: 'dead' }),
       limitsOf: (path) => limitsIn(plan.setup, path),
     },
     {},

@@ -38,7 +38,7 @@ export type Item = {
 export type Subscriber = {
   readonly name: string;
   readonly transaction: boolean;
-  readonly retry?: { readonly attempts: number; readonly minMs: number; readonly maxMs: number };
+  readonly retry?: { readonly attempts?: number; readonly minMs: number; readonly maxMs: number };
   /** Without this, a stream passes a message after its last attempt. */
   readonly hasNoOnPoison?: boolean;
   /** The subscription has no retry policy of its own. */
@@ -65,6 +65,10 @@ export type Setup = {
   readonly awakeMs: number;
   /** The minimum back-off of the subscriptions that have a retry policy. */
   readonly minBackOffMs?: number;
+  /** The messages of one batch of an ordering key may arrive this far apart. */
+  readonly longestGapMs?: number;
+  /** The program names neither a database nor a dead-letter topic, so its attempts have no limit. */
+  readonly namesOnlyRedis?: boolean;
 };
 
 /** A process pauses all its subscriptions. */

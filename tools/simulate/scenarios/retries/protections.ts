@@ -38,6 +38,7 @@ export const retriesProtections: readonly Protection[] = [
   { name: 'a blocked stream retries by default', bug: setValue('{}') },
   { name: 'a message that crashes its workers waits for an operator', bug: setValue('false') },
   { name: 'an unreadable message keeps its place in its stream', bug: force(true) },
+  { name: 'a queued message does not age', bug: force(false) },
   {
     name: 'a stored retry runs only in its own subscription',
     bug: rewrite('JSON.stringify($_)', "''"),
@@ -50,6 +51,7 @@ export const retriesProtections: readonly Protection[] = [
     name: 'no message overtakes a nacked one of its ordering key',
     bug: rewrite('$_ && $next && $isOpen', '$next && $isOpen'),
   },
+  { name: 'no late delivery overtakes a nacked one of its ordering key', bug: remove },
   { name: 'no delivery overtakes a stored message of its ordering key', bug: setValue('false') },
   { name: 'the stored messages of an ordering key run in order', bug: setValue('undefined') },
   {

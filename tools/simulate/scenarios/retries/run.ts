@@ -84,6 +84,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       isOrdered,
       hasNoPolicy,
       minBackOffMs: plan.setup.minBackOffMs,
+      longestGapMs: plan.setup.longestGapMs,
     });
   }
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
