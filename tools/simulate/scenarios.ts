@@ -83,7 +83,7 @@ type AnyOutcome = {
 };
 
 type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
-  readonly planOf: (seed: number) => Plan;
+  readonly planOf: (seed: number, release?: MixedRelease) => Plan;
   readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
   readonly promises: readonly SimulatedPromise<Outcome>[];
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
@@ -111,7 +111,7 @@ function scenario<
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, release = undefined) {
-      const plan = { ...parts.planOf(seed), release };
+      const plan = { ...parts.planOf(seed, release), release };
       const outcome = await simulate(plan, isTold);
       if (outcome instanceof EndlessRun) return reportOf(outcome);
       return {
@@ -132,11 +132,15 @@ function scenario<
     async shortestStory(seed, row, release) {
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
-      const plan = await shortened({ ...parts.planOf(seed), release }, parts, async (tried) => {
-        const outcome = await simulate(tried, false);
-        if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
-        return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
-      });
+      const plan = await shortened(
+        { ...parts.planOf(seed, release), release },
+        parts,
+        async (tried) => {
+          const outcome = await simulate(tried, false);
+          if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
+          return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
+        },
+      );
       const outcome = await parts.simulate(plan, true);
       return [`set up with ${JSON.stringify(plan.setup)}`, ...outcome.story, ...brokenIn(outcome)];
     },
@@ -208,7 +212,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 1,
   }),
   recovery: scenario({
-    planOf: (seed) => withRecoveryAim(recoveryPlanOf(seed)),
+    planOf: (seed, release) => withRecoveryAim({ ...recoveryPlanOf(seed), release }),
     simulate: simulateRecovery,
     promises: recoveryPromises,
     situations: recoverySituations,

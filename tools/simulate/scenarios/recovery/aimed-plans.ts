@@ -7,7 +7,8 @@ const conflicts = ['b', 'c', 'd', 'e'].map((key, index) => ({ key, atMs: (4 + in
 
 /**
  * Two replayed streams use the same keys, and an operator redrives the conflicts. Their dedup records
- * belong to the round of the replay.
+ * belong to the round of the replay. Each redrive precedes the next look, because the checks of the
+ * views cannot tell which stream's message a key means.
  */
 const conflictAfterReplay = (plan: Plan): Plan => ({
   ...withoutFaults(plan),
@@ -34,6 +35,9 @@ const conflictAfterReplay = (plan: Plan): Plan => ({
   },
 });
 
-/** Replaces one plan in a hundred. */
+/**
+ * Replaces one plan in a hundred, but no mixed one: the previous release does not find the record
+ * of an accepted conflict.
+ */
 export const withAim = (plan: Plan): Plan =>
-  choicesOf(plan.seed, 'aim').below(100) === 0 ? conflictAfterReplay(plan) : plan;
+  !plan.release && choicesOf(plan.seed, 'aim').below(100) === 0 ? conflictAfterReplay(plan) : plan;
