@@ -40,4 +40,6 @@ const conflictAfterReplay = (plan: Plan): Plan => ({
  * of an accepted conflict.
  */
 export const withAim = (plan: Plan): Plan =>
-  !plan.release && choicesOf(plan.seed, 'aim').below(100) === 0 ? conflictAfterReplay(plan) : plan;
+  !plan.release && choicesOf(plan.seed, 'conflicts').isBelow(0.01)
+    ? conflictAfterReplay(plan)
+    : plan;
