@@ -15,14 +15,17 @@ import { promises as isolationPromises } from './scenarios/isolation/guarantees.
 import { planOf as isolationPlanOf } from './scenarios/isolation/random-plan.ts';
 import { simulate as simulateIsolation } from './scenarios/isolation/run.ts';
 import { situations as isolationSituations } from './scenarios/isolation/situations.ts';
+import { withAim as withOutageAim } from './scenarios/outage/aimed-plans.ts';
 import { promises as outagePromises } from './scenarios/outage/guarantees.ts';
 import { planOf as outagePlanOf, upgradePlanOf } from './scenarios/outage/plan.ts';
 import { simulate as simulateOutage } from './scenarios/outage/run.ts';
 import { situations as outageSituations } from './scenarios/outage/situations.ts';
+import { withAim as withRecoveryAim } from './scenarios/recovery/aimed-plans.ts';
 import { promises as recoveryPromises } from './scenarios/recovery/guarantees.ts';
 import { planOf as recoveryPlanOf } from './scenarios/recovery/plan.ts';
 import { simulate as simulateRecovery } from './scenarios/recovery/run.ts';
 import { situations as recoverySituations } from './scenarios/recovery/situations.ts';
+import { withAim as withRetriesAim } from './scenarios/retries/aimed-plans.ts';
 import { withDefaultPolicy } from './scenarios/retries/default-plans.ts';
 import { promises as retriesPromises } from './scenarios/retries/guarantees.ts';
 import { withHazards } from './scenarios/retries/handler-faults.ts';
@@ -80,7 +83,7 @@ type AnyOutcome = {
 };
 
 type Parts<List extends string, Plan, Outcome> = Cuts<List> & {
-  readonly planOf: (seed: number) => Plan;
+  readonly planOf: (seed: number, release?: MixedRelease) => Plan;
   readonly simulate: (plan: Plan, isTold: boolean) => Promise<Outcome>;
   readonly promises: readonly SimulatedPromise<Outcome>[];
   readonly situations?: Readonly<Record<string, (outcome: Outcome) => number>>;
@@ -108,7 +111,7 @@ function scenario<
   return {
     rows: parts.promises.map(({ row }) => row),
     async run(seed, isTold = false, release = undefined) {
-      const plan = { ...parts.planOf(seed), release };
+      const plan = { ...parts.planOf(seed, release), release };
       const outcome = await simulate(plan, isTold);
       if (outcome instanceof EndlessRun) return reportOf(outcome);
       return {
@@ -129,11 +132,15 @@ function scenario<
     async shortestStory(seed, row, release) {
       const brokenIn = (outcome: Outcome) =>
         parts.promises.find((promise) => promise.row === row)?.check(outcome).broken ?? [];
-      const plan = await shortened({ ...parts.planOf(seed), release }, parts, async (tried) => {
-        const outcome = await simulate(tried, false);
-        if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
-        return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
-      });
+      const plan = await shortened(
+        { ...parts.planOf(seed, release), release },
+        parts,
+        async (tried) => {
+          const outcome = await simulate(tried, false);
+          if (outcome instanceof EndlessRun) return { isBroken: false, misfortunes: [] };
+          return { isBroken: brokenIn(outcome).length > 0, misfortunes: outcome.misfortunes };
+        },
+      );
       const outcome = await parts.simulate(plan, true);
       return [`set up with ${JSON.stringify(plan.setup)}`, ...outcome.story, ...brokenIn(outcome)];
     },
@@ -157,7 +164,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 2,
   }),
   retries: scenario({
-    planOf: (seed) => withDefaultPolicy(withHazards(retriesPlanOf(seed))),
+    planOf: (seed) => withRetriesAim(withDefaultPolicy(withHazards(retriesPlanOf(seed)))),
     simulate: simulateRetries,
     promises: retriesPromises,
     situations: retriesSituations,
@@ -197,7 +204,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 3,
   }),
   outage: scenario({
-    planOf: outagePlanOf,
+    planOf: (seed) => withOutageAim(outagePlanOf(seed)),
     simulate: simulateOutage,
     promises: outagePromises,
     situations: outageSituations,
@@ -205,7 +212,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 1,
   }),
   recovery: scenario({
-    planOf: recoveryPlanOf,
+    planOf: (seed, release) => withRecoveryAim({ ...recoveryPlanOf(seed), release }),
     simulate: simulateRecovery,
     promises: recoveryPromises,
     situations: recoverySituations,
