@@ -232,6 +232,7 @@ export async function receive<Transaction>(
   ) => {
     context.registration.touch();
     const checking = directives.check();
+    // Protection: a receiver reads the stored pause before it handles a push.
     if (checking !== undefined) await checking;
     const from = pushed.subscription;
     if (!sharesEndpoint && from !== '' && shortName(from) !== shortName(name))

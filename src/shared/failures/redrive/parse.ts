@@ -89,6 +89,7 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
       attributes[deadAttempts] ?? attributes[deadLetterPolicyAttributes.attempts],
     ),
     evidence,
+    // Protection: a redrive finds the record of a replayed message.
     documentId:
       evidence && recordIdOf(consumerScope(evidence.consumer), evidence.keyHash, evidence.round),
   };

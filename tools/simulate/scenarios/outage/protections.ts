@@ -15,6 +15,7 @@ export const outageProtections: readonly Protection[] = [
     bug: rewrite('await $_', 'await Promise.reject(new Error("paused"))'),
   },
   { name: 'a worker that starts during a pause handles no message', bug: remove },
+  { name: 'a receiver reads the stored pause before it handles a push', bug: remove },
   // Lost messages
   { name: 'a pause does not count as a wait for a missing message', bug: setValue('waitedMs') },
   {

@@ -21,4 +21,8 @@ export const recoveryProtections: readonly Protection[] = [
     name: 'a redrive finds the dedup record without being told the consumer',
     bug: rewrite('[$_, $named]', '[$named]'),
   },
+  {
+    name: 'a redrive finds the record of a replayed message',
+    bug: rewrite('$_.round', 'undefined'),
+  },
 ];
