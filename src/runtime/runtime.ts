@@ -30,6 +30,7 @@ import { createSettling } from './local/settled.ts';
 import { createPlatform } from './platform.ts';
 import { createCommitPublisher } from './publish/commit-publisher.ts';
 import { createPublishing } from './publish/publisher.ts';
+import './shared-sockets.ts';
 import { beforeKill, shutdownLimits } from './shutdown.ts';
 import { createCallers } from './transports/caller-auth.ts';
 import { type ReceiverConfig, type RunningReceiver, receive } from './transports/receive.ts';

@@ -23,7 +23,7 @@ async function shop(delivery: 'subscribe' | 'receive' = 'subscribe') {
   const ptk = await connectedAnew(delivery === 'receive' ? { cpu: 'requests' } : {});
   const project = `projects/${ptk.projectId}`;
   const [handled, refused] = [[] as string[], new Set<string>()];
-  const billing = await ptk[delivery](
+  const billing = await (ptk[delivery] as typeof ptk.subscribe)(
     'billing',
     (message) =>
       refused.has(message.text()) ? deadLetter('refused') : void handled.push(message.text()),
