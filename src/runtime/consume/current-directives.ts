@@ -1,6 +1,7 @@
 import { nack } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import type { ExecutorOptions } from '../../shared/execution/executor.ts';
+import { type Directive, effectiveWithinMs } from '../../shared/fifo/directives/decide.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { ConsumerConfig } from './layers.ts';
 import type { Wrapper } from './wrappers.ts';
@@ -25,6 +26,26 @@ export function needsDirectives(
   // Any other worker may have no database, or no access to it.
   return hasKeysInDatabase || directives.wasRead();
 }
+
+/**
+ * A listener can be late or silent, so a replayed message could pass for a duplicate.
+ * @returns a wrapper whose handler throws STORE_UNAVAILABLE
+ */
+export const checkingForMissedReplay =
+  (context: Context, consumer: Consumer, directive: () => Directive): Wrapper =>
+  (next) =>
+  async (message, delivery) => {
+    const known = directive().replay;
+    const verdict = await next(message, delivery);
+    const isFinished = verdict.kind === 'ack' && ['old', 'duplicate'].includes(verdict.reason);
+    if (isFinished && needsDirectives(context, consumer, message))
+      await context.directives.confirm(effectiveWithinMs);
+    const isNew = (directive().replay ?? known)?.atMs !== known?.atMs;
+    // Protection: a worker that may have missed a replay does not ack a finished message.
+    if (isNew && (isFinished || verdict.reason === 'parked'))
+      return nack('storeUnavailable', 1_000);
+    return verdict;
+  };
 
 /** @returns a wrapper whose handler throws STORE_UNAVAILABLE */
 export const confirmingDirectives =

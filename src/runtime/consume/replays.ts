@@ -1,4 +1,4 @@
-import { type Context, nack, type VerdictHandler } from '../../shared/core/delivery.ts';
+import type { Context, VerdictHandler } from '../../shared/core/delivery.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import type { Message } from '../../shared/core/message.ts';
 import type { Job } from '../../shared/execution/job.ts';
@@ -170,21 +170,6 @@ export async function refreshDirectives(directives: RuntimeContext['directives']
   await directives.read();
   await directives.confirm();
 }
-
-/** A listener may report a replay only after the first replayed message has arrived. */
-export const checkingForMissedReplay =
-  ({ directive }: Pick<ReplayRules, 'directive'>): Wrapper =>
-  (next) =>
-  async (message, context) => {
-    const known = directive().replay;
-    const verdict = await next(message, context);
-    const hasNotRun =
-      verdict.kind === 'ack' && ['old', 'duplicate', 'parked'].includes(verdict.reason);
-    const isNew = (directive().replay ?? known)?.atMs !== known?.atMs;
-    // Protection: a worker that may have missed a replay does not ack a finished message.
-    if (hasNotRun && isNew) return nack('storeUnavailable', 1_000);
-    return verdict;
-  };
 
 /** @returns a wrapper whose handler throws STORE_UNAVAILABLE and RECORD_UNREADABLE */
 export const reopeningKeys =

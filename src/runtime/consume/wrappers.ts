@@ -18,7 +18,7 @@ export interface Wrappers {
   readonly finishStored: Wrapper;
   /** Fails while the directives cannot be read (`current-directives.ts`). */
   readonly directives: Wrapper;
-  /** Nacks a message that may belong to a replay which this worker has missed (`replays.ts`). */
+  /** Nacks a message that may belong to a replay which this worker has missed (`current-directives.ts`). */
   readonly missedReplay: Wrapper;
   /** Waits for a message that is due soon, and rejects a later one (`early-messages.ts`). */
   readonly dueTime: Wrapper | undefined;

@@ -58,9 +58,10 @@ export interface FollowedDirectives {
   during<T>(request: Promise<T>): Promise<T>;
   /**
    * Reads the record if the copy is old, or the last read has failed.
+   * @param listenerMs for how long after a read the listener is trusted
    * @returns `undefined` if the copy is current; otherwise a read, which may reject with STORE_UNAVAILABLE
    */
-  confirm(): Promise<void> | undefined;
+  confirm(listenerMs?: number): Promise<void> | undefined;
   /**
    * Calls `listener` after each change of the copy.
    * @param isWatching keeps a listener on the store open, from the next read on
@@ -101,7 +102,8 @@ export function followDirectives({
   const now = (): Instant => ({ nowMs: clock.nowMs(), monotonicMs: clock.monotonicMs() });
   const isOlderThan = (ms: number, at = readAt): boolean =>
     !at || clock.monotonicMs() - at.monotonicMs >= ms || Math.abs(clock.nowMs() - at.nowMs) >= ms;
-  const isCurrent = () => !failure && !isOlderThan(stopWatch ? checkListenerMs : rereadMs);
+  const isCurrent = (listenerMs = checkListenerMs) =>
+    !failure && !isOlderThan(stopWatch ? listenerMs : rereadMs);
 
   const watchIn = ({ watchRelayLease }: DirectiveSource): void => {
     if (watchers === 0 || stopWatch || cancelRewatch || !watchRelayLease) return;
@@ -168,12 +170,12 @@ export function followDirectives({
     return stopWatch || isOutage ? undefined : ended;
   };
 
-  const confirm = (): Promise<void> | undefined =>
-    isCurrent()
+  const confirm = (listenerMs?: number): Promise<void> | undefined =>
+    isCurrent(listenerMs)
       ? undefined
       : read().then(() => {
           // A read that began before a freeze returns an old copy.
-          if (!failure) return confirm();
+          if (!failure) return confirm(listenerMs);
           throw new ToolkitError(
             'STORE_UNAVAILABLE',
             `could not check the database for a pause, an erasure or a replay: ${failure.reason}`,

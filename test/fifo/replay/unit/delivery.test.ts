@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { checkingForMissedReplay } from '../../../../src/runtime/consume/replays.ts';
+import { checkingForMissedReplay } from '../../../../src/runtime/consume/current-directives.ts';
 import { ack } from '../../../../src/shared/core/delivery.ts';
 import { noDirective } from '../../../../src/shared/fifo/directives/decide.ts';
 import { withReplay } from '../../../../src/shared/fifo/replay/decide-progress.ts';
@@ -12,12 +12,16 @@ import {
 
 const replayAt = (atMs: number) => ({ fromMs: 0, atMs, untilMs: atMs + 10_000 });
 
-test('a finished message is nacked if a replay becomes known during its delivery', async () => {
+test('a finished message is nacked if only a read shows that a replay has begun', async () => {
   let directive = noDirective;
-  const deliver = checkingForMissedReplay({ directive: () => directive })(async () => {
+  const confirm = async () => {
     directive = { replay: replayAt(1_000) };
-    return ack('old');
-  });
+  };
+  const deliver = checkingForMissedReplay(
+    { directives: { confirm } } as never,
+    { mode: 'inbox' },
+    () => directive,
+  )(async () => ack('old'));
   expect((await deliver(numbered(1), context())).kind).toBe('nack');
   expect(await deliver(numbered(1), context())).toEqual(ack('old'));
 });

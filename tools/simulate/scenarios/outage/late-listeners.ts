@@ -6,7 +6,7 @@ import type { World } from './run.ts';
 /** By this time after the start of a replay, its seek has brought the first messages. */
 const longestDelayMs = 20_000;
 
-/** Holds the snapshots of a machine from the start of a replay until a replayed message arrives. */
+/** Holds the snapshots of a machine from the start of a replay until just after a replayed message has arrived. */
 export function withLateListeners(
   { seen, time, sinceMs }: World,
   machine: Machine,
@@ -16,7 +16,7 @@ export function withLateListeners(
   const received = { isReplayed: false };
   const release = () => {
     received.isReplayed = true;
-    for (const run of held.splice(0)) machine.system.clock.after(1, run);
+    for (const run of held.splice(0)) machine.system.clock.after(500, run);
   };
   const wasHandled = (data: Uint8Array) =>
     seen.effects.some(({ id }) => id === Buffer.from(data).toString());
