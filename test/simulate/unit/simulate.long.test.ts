@@ -97,6 +97,7 @@ const seeds = (from: number, count: number) =>
  * 9240058164: a stream that has failed before runs again after a kill, in the only slot.
  * 7960233124: a frozen publisher derives the origin of its counter from the epoch.
  * 7300000118: an operator skips a number before a rolled-back message, which the check must allow.
+ * 7010425663: a frozen publisher repeats its call after a cancellation, which the check must allow.
  * 6480116619: a worker stores a dead letter again just after a redrive has closed it.
  */
 const rare = [
@@ -114,7 +115,7 @@ const rare = [
   2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 6_000_000_504, 8_000_000_462,
   8_000_004_371, 8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613, 7_999_605_818,
   8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370, 2_456_108_372,
-  7_300_000_118,
+  7_300_000_118, 7_010_425_663,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {

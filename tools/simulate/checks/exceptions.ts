@@ -31,6 +31,7 @@ export const exceptions = {
     'A message that a restore or cancellation has renumbered is ordered by its new number',
   renamedStream: 'A stream that changes its name in a restore overtakes rolled-back messages',
   skipAfterRestore: 'A rolled-back message runs late if an operator skips the number before it',
+  publishAfterCancel: 'A publisher that repeats its call after a cancellation sends a new message',
   recurringKey: 'A key that recurs after a confirmed restore becomes a dead letter',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',

@@ -53,6 +53,15 @@ function isRepeatAllowed({ plan }: Outcome, first: Effect): boolean {
   return !isCalm(plan) && mayRepeat(first, plan);
 }
 
+function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean {
+  const [first] = numberings.filter(({ item }) => item.id === id);
+  const hasTombstone = first?.publications.some(({ isTombstone }) => isTombstone) === true;
+  return effects.some(
+    (one) =>
+      one.id === id && !excused('publishAfterCancel', hasTombstone && one.seq !== first?.seq),
+  );
+}
+
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Between separate databases, each message is handled once',
@@ -69,8 +78,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         ),
         each(
           [...outcome.cancelled],
-          (id) =>
-            outcome.effects.some((one) => one.id === id) && `${id} was cancelled, and handled`,
+          (id) => ranDespiteCancel(outcome, id) && `${id} was cancelled, and handled`,
         ),
         each(byDelivery(outcome.effects), (same) => {
           const [repeated] =
