@@ -110,7 +110,8 @@ export function acceptedRecord(
     originId: '',
     firstSeenAtMs,
     result: null,
-    ...(before?.record.givenUp && { givenUp: null }),
+    // Its run then closes the dead letter, which a duplicate may have stored again.
+    givenUp: null,
   };
 }
 

@@ -35,3 +35,56 @@ test('a retried stream dead letter runs even if its last failure commits after t
   await advance(5_000);
   expect([runs, await settled(ptk.deadLetters.count()), unacked()]).toEqual([2, 0, 0]);
 });
+
+test('a duplicate that was a conflict before its retry does not reopen the dead letter', async () => {
+  const { start, settled, advance } = virtualService();
+  const process = start();
+  const { ptk } = process;
+  const handled: string[] = [];
+  await settled(ptk.subscribe('crm', (message) => void handled.push(message.text())));
+  const publish = async (text: string) => {
+    await settled(ptk.publish('crm', { key: 'a', text }));
+    await advance(500);
+  };
+  for (const text of ['first', 'second']) await publish(text);
+
+  const thaw = Promise.withResolvers<void>();
+  process.afterCall = (what) => {
+    if (!what.startsWith('a read of ptk-dead-letters')) return undefined;
+    process.afterCall = () => undefined;
+    return thaw.promise;
+  };
+  await publish('second');
+  await settled(ptk.deadLetters.retry({ reason: 'conflict' }));
+  await advance(1_000);
+  expect(handled).toEqual(['first', 'second']);
+  thaw.resolve();
+  await advance(1_000);
+  expect(await settled(ptk.deadLetters.count())).toBe(0);
+});
+
+test('a message that an unfinished skip has left parked does not run after its discard', async () => {
+  const { start, settled, advance } = virtualService();
+  const [{ ptk }, operator] = [start(), start()];
+  const handled: string[] = [];
+  let isBroken = true;
+  const handle = (message: { text(): string }) => {
+    if (isBroken) throw new Error('503');
+    handled.push(message.text());
+  };
+  await settled(ptk.subscribe('crm', handle, { retry: { attempts: 1 } }));
+  for (const text of ['a', 'b'])
+    await settled(ptk.publish('crm', { key: text, text, stream: 's' }));
+  await advance(10_000);
+
+  operator.afterCall = (what) => {
+    operator.isStoreDown ||= /^the (create|write) of ptk-dead-letters/.test(what);
+  };
+  await expect(settled(operator.ptk.streams.skip('crm', 's', 1))).rejects.toThrow('UNAVAILABLE');
+  expect(await settled(ptk.deadLetters.discard({ consumer: 'crm' }))).toBe(1);
+  isBroken = false;
+  await advance(15_000);
+  await settled(ptk.streams.resume('crm', 's'));
+  await advance(1_000);
+  expect(handled).toEqual(['b']);
+});

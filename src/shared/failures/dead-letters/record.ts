@@ -57,10 +57,10 @@ export async function recordDeadLetter(
     message: await storeMessage(payloads, bodyIdOf('dead', id, opId), message),
   };
   const leave = () => removeUnattached(payloads, letter.message, current?.record).then(() => false);
-  // Protection: a skipped message that has been handled does not become a dead letter again.
-  if (await isCopyOfHandled(parts, letter, message)) return leave();
   for (;;) {
     if (current) refuseUnreadable(current.record, `the dead letter ${id}`);
+    // Protection: a skipped message that has been handled does not become a dead letter again.
+    if (await isCopyOfHandled(parts, letter, message, current?.record)) return leave();
     if (mayPrecedeRetry(current, letter.reason) && isHandled(await readRun(parts, letter), message))
       return leave();
     const write = decideRecord(current, letter);
@@ -77,11 +77,18 @@ export async function recordDeadLetter(
 
 /**
  * A cursor keeps a sequence number as skipped after a retry or redrive has handled its message, in
- * any round. So a worker checks each copy that arrives later.
+ * any round. So a worker checks each copy that arrives later. It also checks a conflict that an
+ * operator may have accepted since the verdict.
  */
-const isCopyOfHandled = async (parts: DeadLetterParts, letter: NewDeadLetter, message: Message) =>
+const isCopyOfHandled = async (
+  parts: DeadLetterParts,
+  letter: NewDeadLetter,
+  message: Message,
+  before: DeadLetterRecord | undefined,
+) =>
   parts.rules !== undefined &&
-  reasonsOfCommands.includes(letter.reason) &&
+  (reasonsOfCommands.includes(letter.reason) ||
+    (letter.reason === 'conflict' && (before?.retries ?? 0) > 0)) &&
   isHandledMeanwhile(await readLaterRuns(parts, { ...letter, round: 0 }, message));
 
 type History = Pick<DeadLetterRecord, 'round' | 'attempts' | 'failure'>;

@@ -2,6 +2,7 @@ import type { Message } from '../../core/message.ts';
 import { turnMs } from '../../core/time.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { arrivalOf } from '../arrival.ts';
+import { highestTouchedSequence } from '../cursor.ts';
 import { noDirective } from '../directives/decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy } from '../parking/conflicts.ts';
@@ -27,9 +28,11 @@ export function createUpcoming(
   head: Pick<StreamItem, 'delivery' | 'mayBeParked'>,
 ) {
   const { isBatched } = layer.dedup.executor;
-  // Only a replay can park the message of a dead letter, which an operator may then discard.
-  // A discarded message that a replay has parked does not run.
-  const check = rewindOf(turn.lease.record()) && layer.unlessRemoved;
+  // A parked message may have a dead letter, which an operator may have discarded: after a replay,
+  // or if a skip or run has stored the dead letter and then failed to move the cursor.
+  const isTouched =
+    turn.isParked && turn.position.seq <= highestTouchedSequence(turn.before?.record ?? {});
+  const check = isTouched || rewindOf(turn.lease.record()) ? layer.unlessRemoved : undefined;
   // A run keeps the room of a large message, so it takes no parked messages after it.
   const prefetcher = createPrefetcher(layer, turn.isParked && !isLarge(layer, turn.message), check);
   const identified = (item: Omit<StreamItem, 'arrival'>): StreamItem => ({
