@@ -4,11 +4,13 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import {
   decideEarlierRound,
   type FailedMessage,
+  isDueInReplay,
   isHandledMeanwhile,
   type LaterRuns,
   retryRoundOf,
 } from '../../../src/shared/failures/dead-letters/decide-handled.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { noDirective } from '../../../src/shared/fifo/directives/decide.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { storedRecord } from '../../support/data/dedup-records.ts';
 
@@ -82,6 +84,17 @@ test.each<[string, number, Changes]>([
   ['that replaces another message', 0, { cursor: rewound, run: { supersedes: 'other' } }],
 ])('the retry of a message %s runs in round %d', (_, expected, changes) => {
   expect(retryRoundOf(runsOf(changes))).toBe(expected);
+});
+
+// A skip that is interrupted leaves the dead letter of a message beyond the cursor.
+test.each([
+  [8, true],
+  [4, true],
+  [2, false],
+])('in a stream rewound from %d to 2, the retry of message 5 waits: %s', (last, expected) => {
+  const rewind = { epoch: 1, round: 1, last, skipped: [] };
+  const runs = runsOf({ letter: { reason: 'skipped' }, cursor: { last: 2, rewind } });
+  expect(isDueInReplay(runs, noDirective, 0)).toBe(expected);
 });
 
 test.each([

@@ -84,7 +84,8 @@ function isHandledInCompactReplay({ letter, cursor, round }: LaterRuns): boolean
 /** Whether a replay has moved the stream back, and has not reached the message yet. */
 function isAheadInReplay({ letter, cursor }: LaterRuns, directive: Directive): boolean {
   if (!cursor || !isAhead(letter, cursor) || cancelledRewindOf(cursor, directive)) return false;
-  return letter.seq <= (rewindOf(cursor)?.last ?? 0);
+  // An interrupted skip leaves the dead letter of a message that the stream has never passed.
+  return rewindOf(cursor) !== undefined;
 }
 
 /**
