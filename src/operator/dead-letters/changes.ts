@@ -1,8 +1,14 @@
 import type { Stored } from '../../shared/core/ports.ts';
-import { type ConditionalWriteResult, settledPut } from '../../shared/core/records.ts';
+import {
+  type ConditionalWriteResult,
+  isLeased,
+  settledGet,
+  settledPut,
+} from '../../shared/core/records.ts';
 import {
   closed,
   isAvailable,
+  queueNameOf,
   withoutRetryLease,
 } from '../../shared/failures/dead-letters/decide.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
@@ -14,6 +20,35 @@ import type {
 /** The reason reported when another command or a retry claimed the dead letter first. */
 export const alreadyClaimedReason =
   'another command or a retry is working on it, or has finished it';
+
+const behindReason =
+  'another command holds an earlier dead letter of its stream or ordering key; if that command has ended, run this one again in two minutes';
+
+/**
+ * Keeps one command from overtaking a dead letter that another command holds, and may still publish.
+ * @param onTaken gets the record that a claim has lost
+ * @returns a function that runs a claim, or says why the dead letter is left
+ */
+export function claimingInOrder(
+  parts: LetterStoreParts,
+  { isOrdered = true, onTaken = (_id: string, _record: DeadLetterRecord): void => {} } = {},
+) {
+  const heldQueues = new Set<string>();
+  return async <T extends object>(
+    { id, record }: ListedDeadLetter,
+    claim: () => Promise<T | undefined>,
+  ): Promise<T | string> => {
+    const name = isOrdered ? queueNameOf(record) : '';
+    const queue = `${record.subscription} ${name}`;
+    if (heldQueues.has(queue)) return behindReason;
+    const claimed = await claim();
+    if (claimed) return claimed;
+    const current = await settledGet(parts, id);
+    if (current) onTaken(id, current.record);
+    if (name !== '' && current?.record.state === 'dead' && isLeased(current)) heldQueues.add(queue);
+    return alreadyClaimedReason;
+  };
+}
 
 /**
  * Changes a record unless another command or a run came first.

@@ -30,7 +30,13 @@ import type {
 } from '../../shared/failures/dead-letters/store.ts';
 import { type DeadLetterInfo, parseDeadLetter } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';
-import { alreadyClaimedReason, lockDeadLetter, updateDeadLetter } from './changes.ts';
+import {
+  alreadyClaimedReason,
+  claimingInOrder,
+  type EndHold,
+  lockDeadLetter,
+  updateDeadLetter,
+} from './changes.ts';
 import { createDiscardMarks } from './discarded.ts';
 import type { Republish } from './republish.ts';
 
@@ -129,13 +135,10 @@ export function createDeadLetterCommands(parts: CommandParts) {
   const { payloads, log } = parts;
 
   const publish = async (
-    seen: ListedDeadLetter,
-    batch: string,
+    { id, record: letter }: ListedDeadLetter,
+    endHold: EndHold,
     { redrive }: Retrier,
   ): Promise<DeadLetterCommandResult> => {
-    const { id, record: letter } = seen;
-    const endHold = await lockDeadLetter(parts, seen, batch);
-    if (!endHold) return taken;
     let why: string | undefined = 'its body is no longer stored';
     try {
       const loaded = letter.message && (await loadMessage(payloads, letter.message));
@@ -156,17 +159,23 @@ export function createDeadLetterCommands(parts: CommandParts) {
 
   const retrying = (): Act => {
     const retrier = parts.newRetrier();
+    const claimInOrder = claimingInOrder(parts);
     return async (seen, batch) => {
       const owner = isOfRelease(seen.record) ? undefined : await retrier.ownerOf(seen.record);
-      if (!owner) return publish(seen, batch, retrier);
-      if (
-        !(await updateDeadLetter(parts, seen, (current) => ({
+      if (!owner) {
+        const endHold = await claimInOrder(seen, () => lockDeadLetter(parts, seen, batch));
+        return typeof endHold === 'string'
+          ? { kind: 'left', why: endHold }
+          : publish(seen, endHold, retrier);
+      }
+      const requested = await claimInOrder(seen, () =>
+        updateDeadLetter(parts, seen, (current) => ({
           ...retryRequested(current),
           ...owner,
           batch,
-        })))
-      )
-        return taken;
+        })),
+      );
+      if (typeof requested === 'string') return { kind: 'left', why: requested };
       await parts.onRequested(owner);
       return { kind: 'requested' };
     };

@@ -2,11 +2,12 @@ import { type CoordinationStore, coordinationIds } from '../../shared/core/coord
 import { tryParseJson } from '../../shared/core/json.ts';
 import { attribute, instantMsOf, type Message } from '../../shared/core/message.ts';
 import { settledPut } from '../../shared/core/records.ts';
+import { validWorkOf } from '../../shared/dedup/identity.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { asOriginal } from '../../shared/failures/dead-letters/copies.ts';
 import { deadLetterIdOf, reasonsOfHandlers } from '../../shared/failures/dead-letters/decide.ts';
 import { openLettersOf } from '../../shared/failures/dead-letters/handled.ts';
-import { readRun } from '../../shared/failures/dead-letters/later-runs.ts';
+import { readOwnRun, readRun } from '../../shared/failures/dead-letters/later-runs.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { DeadLetterParts } from '../../shared/failures/dead-letters/parts.ts';
 import type {
@@ -32,19 +33,27 @@ export async function loadOriginal(
   return { ...asOriginal(record, message), ...(publishTimeMs && { publishTimeMs }) };
 }
 
+/** The dedup record of a dead letter's message. An accepted conflict has a record of its own. */
+async function readRunOf(parts: DeadLetterParts, letter: DeadLetterRecord, stored: StoredMessage) {
+  const current = await readRun(parts, letter);
+  if (!current || current.record.messageId === stored.messageId)
+    return { id: dedupIdOf(letter), current };
+  return readOwnRun(parts, letter, validWorkOf(await loadOriginal(parts, letter, stored), {}));
+}
+
 /** A concurrent write belongs to a later run, whose attempts still count. */
 async function resetAttempts(parts: DeadLetterParts, id: string, letter: DeadLetterRecord) {
-  if (!reasonsOfHandlers.includes(letter.reason)) return;
-  const current = await readRun(parts, letter);
+  if (!reasonsOfHandlers.includes(letter.reason) || !letter.message) return;
+  const { id: recordId, current } = await readRunOf(parts, letter, letter.message);
   const write =
-    current && withAttemptsReset(current, letter.message?.messageId, parts.system.randomId());
+    current && withAttemptsReset(current, letter.message.messageId, parts.system.randomId());
   if (!current || !write) return;
   const { consumer, key } = letter;
   const open = await openLettersOf(parts, consumer, key);
   const others = open.flatMap((one) => (one.id === id ? [] : one.record));
   if (mayCountForOthers(current.record, letter, others)) return;
   const records = { ...parts, store: parts.records };
-  await settledPut(records, dedupIdOf(letter), write, current.version, write.ttlMs);
+  await settledPut(records, recordId, write, current.version, write.ttlMs);
 }
 
 /**

@@ -51,8 +51,7 @@ export async function createRetryPlanner(
   };
 
   const ownerOf = async (letter: RetryCandidate): Promise<RetryOwner | undefined> => {
-    // Only a published message can carry the time at which an old event was accepted.
-    if (letter.consumer === '' || letter.reason === 'tooOld') return undefined;
+    if (letter.consumer === '') return undefined;
     const owner = await owners.ownerOf(letter);
     const source = letter.message?.source ?? '';
     // A retry would wait for a subscription that is gone and has no successor.

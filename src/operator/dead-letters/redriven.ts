@@ -1,13 +1,13 @@
 import { attribute } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { isLeased, isReadable, settledGet } from '../../shared/core/records.ts';
+import { isReadable, settledGet } from '../../shared/core/records.ts';
 import {
   asTopicLetter,
   importIdOf,
   onceIdOf,
   recordIdOfCopy,
 } from '../../shared/failures/dead-letters/copies.ts';
-import { queueNameOf, retryRequested } from '../../shared/failures/dead-letters/decide.ts';
+import { retryRequested } from '../../shared/failures/dead-letters/decide.ts';
 import { loadMessage } from '../../shared/failures/dead-letters/messages.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import { selected } from '../../shared/failures/dead-letters/selecting.ts';
@@ -23,7 +23,7 @@ import type {
   DeadLetterSubscription,
 } from '../../shared/failures/redrive/subscription.ts';
 import type { StoredLetters } from '../redrive/redrive.ts';
-import { alreadyClaimedReason, type EndHold, lockDeadLetter, updateDeadLetter } from './changes.ts';
+import { claimingInOrder, type EndHold, lockDeadLetter, updateDeadLetter } from './changes.ts';
 import type { MarkDiscarded } from './discarded.ts';
 
 /**
@@ -94,9 +94,6 @@ export type MergedLetters = StoredLetters & {
   retry(found: ListedDeadLetter, owner: RetryOwner, topic: string): Promise<string | undefined>;
 };
 
-const behindReason =
-  'another command holds an earlier dead letter of its stream or ordering key; if that command has ended, run this one again in two minutes';
-
 /** A retry that fails publishes no new copy, so only the record has the current reason. */
 function withCurrentReason(letter: DeadLetterMessage, record: DeadLetterRecord): DeadLetterMessage {
   const { attributes } = letter.message;
@@ -124,8 +121,6 @@ export function withStoredLetters(
   /** Copies that are not returned, by message id. */
   const hidden = new Map<string, AckHandle & { readonly id: string }>();
   const holds = new Map<string, EndHold>();
-  /** The streams and ordering keys in which another command holds a dead letter. */
-  const heldQueues = new Set<string>();
   let storedPages: AsyncGenerator<readonly DeadLetterMessage[], undefined> | undefined;
 
   const remember = (letter: DeadLetterMessage, found: ListedDeadLetter): DeadLetterMessage => {
@@ -178,21 +173,10 @@ export function withStoredLetters(
     }
   }
 
-  /** @returns the reason if another command came first, or may still publish an earlier message */
-  const claimInOrder = async <T extends object>(
-    { id, record }: ListedDeadLetter,
-    claim: () => Promise<T | undefined>,
-  ): Promise<T | string> => {
-    const name = markDiscarded ? '' : queueNameOf(record);
-    const queue = `${record.subscription} ${name}`;
-    if (heldQueues.has(queue)) return behindReason;
-    const claimed = await claim();
-    if (claimed) return claimed;
-    const current = await settledGet(parts, id);
-    if (current) noteIfObsolete(id, current.record);
-    if (name !== '' && current?.record.state === 'dead' && isLeased(current)) heldQueues.add(queue);
-    return alreadyClaimedReason;
-  };
+  const claimInOrder = claimingInOrder(parts, {
+    isOrdered: !markDiscarded,
+    onTaken: noteIfObsolete,
+  });
 
   const ofSubscription = (handles: readonly AckHandle[]) =>
     handles.filter(({ ackId }) => ackId !== '');

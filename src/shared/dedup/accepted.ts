@@ -41,6 +41,12 @@ export type OwnRecord = {
 const acceptedIdOf = (id: string, key: string, fingerprint: string): string =>
   id.replace(`~${hash(key)}`, `~${hash(acceptedKeyOf(key, fingerprint))}`);
 
+/** The key by which a tool finds a record. For an accepted conflict, that is its idempotency key. */
+export function lookUpKeyOf(id: string, { key, fingerprint }: DedupRecord): string {
+  const accepted = acceptedKeyOf(key, fingerprint);
+  return id.includes(`~${hash(accepted)}`) ? accepted : key;
+}
+
 /** Whether a key's record is of another message, so that this one may have a record of its own. */
 export const isOfOther = ({ record }: Stored<DedupRecord>, content: Content): boolean =>
   isReadable(record) && !isSameContent(record, content);

@@ -1,11 +1,15 @@
 import { describe, expect, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
+import { createVersioned } from '../../../src/documents/versioned.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { dataFingerprintOf } from '../../../src/shared/core/message.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
+import { memoryVersionedDocuments } from '../../../src/testing/memory-documents.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
+import { manualSystem } from '../../support/time/manual-system.ts';
 import { shortenWaitForSeek } from '../../support/time/short-seek-wait.ts';
 import { acceptNew } from '../support/redrive-command.ts';
 
@@ -108,6 +112,73 @@ test('a redriven conflict that fails is given up in its own record', async () =>
   await wait();
   const own = (await storedIn(ptk, 'dedup').records()).find(({ id }) => id !== idOfKey);
   expect([own?.givenUp, await letters()]).toEqual([true, ['k attempts second']]);
+});
+
+test('a redriven conflict closes the dead letter that its duplicate has stored again', async () => {
+  const { ptk, texts, wait, letters } = await afterConflict();
+  const storeAgain = await storedIn(ptk, 'dead-letters').snapshot();
+  await ptk.subscriptions.pause('billing');
+  await time.advance(15_000);
+  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
+  await storeAgain();
+  await ptk.subscriptions.resume('billing');
+  await wait(120_000);
+  expect([texts(), await letters()]).toEqual([['first', 'second'], []]);
+});
+
+test('a new publish runs after the discard of an accepted conflict that has failed', async () => {
+  const { ptk, texts, failing, publish, retry, letters } = await afterConflict();
+  failing.add('second');
+  await retry({ reason: 'conflict' });
+  failing.clear();
+  await ptk.deadLetters.discard({ key: 'k' });
+  await publish('second');
+  expect([texts(), await letters()]).toEqual([['first', 'second'], []]);
+});
+
+test('status lists a redriven conflict that fails under a key with which it can run now', async () => {
+  const retry = { attempts: 5, minMs: 2 * dayMs, maxMs: 2 * dayMs };
+  const { ptk, texts, failing, wait } = await afterConflict({ retry });
+  const run = async (...words: string[]) => {
+    const lines: string[] = [];
+    await runCli(words, environment(), (line) => void lines.push(line));
+    return lines.join('\n');
+  };
+  const listedKey = async () => /message '(k~[\da-f]{16})/.exec(await run('status'))?.[1];
+  failing.add('second');
+  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
+  await expect.poll(listedKey).toEqual(ownKey);
+  await expect.poll(() => storedIn(ptk, 'retries').records()).toHaveLength(1);
+  failing.clear();
+  const key = (await listedKey()) ?? '';
+  expect(await run('message', key)).toContain('failed once');
+  expect(await ptk.retryNow('billing', key)).toMatchObject({ outcome: 'requested' });
+  await wait();
+  expect(texts()).toEqual(['first', 'second']);
+});
+
+test('the retry of an event that was too old for its document applies it', async () => {
+  const { ptk, wait, retry } = await afterConflict();
+  const applied: string[] = [];
+  const apply = createVersioned({
+    consumer: 'ledger',
+    documents: memoryVersionedDocuments(),
+    documentOf: () => 'account',
+    system: manualSystem(),
+    log: silentLog,
+    options: { maxEvents: 1 },
+  })(({ data }) => ({ count: applied.push(Buffer.from(data).toString()) }));
+  await ptk.subscribe('ledger', apply, { topic: 'events' });
+  for (const [text, ageMs] of [
+    ['a', 0],
+    ['b', 0],
+    ['late', dayMs],
+  ] as const) {
+    const attributes = { 'ptk-origin-time': new Date(time.nowMs() - ageMs).toISOString() };
+    await ptk.pubsub.topic('events').publishMessage({ data: Buffer.from(text), attributes });
+    await wait();
+  }
+  expect([await retry({ reason: 'tooOld' }), applied]).toEqual([1, ['a', 'b', 'late']]);
 });
 
 test('a replay runs an accepted conflict and the first message of its key, once each', async () => {

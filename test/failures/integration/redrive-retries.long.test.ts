@@ -212,6 +212,19 @@ test.each([{}, { topic: 'orders' }])(
   },
 );
 
+test('a retry does not overtake a dead letter that another command holds', async () => {
+  const { ptk, runtime, handled, idle, fail } = await shop();
+  await fail(texts, { stream: 's' });
+  const parts = await letterStorePartsOf(runtime);
+  const [first] = await parts.store.page({ state: 'dead', key: 'a' }, 1);
+  const unlock = first && (await lockDeadLetter(parts, first));
+  expect(await ptk.deadLetters.retry({})).toBe(0);
+  await unlock?.(false);
+  await ptk.deadLetters.retry({});
+  await idle();
+  expect(handled).toEqual(texts);
+});
+
 test('a dead letter whose retry has failed is found by the next redrive', async () => {
   const { handled, refused, forward, redrive } = await shop();
   refused.add('a');

@@ -1,5 +1,6 @@
 import { consumerIn, keyOrIdOf, type Message } from '../../core/message.ts';
 import { isReadable } from '../../core/records.ts';
+import { lookUpKeyOf } from '../../dedup/accepted.ts';
 import type { DedupRecord } from '../../dedup/decide.ts';
 import { noteIdOf, runOfNote } from '../../dedup/open-runs.ts';
 import { isGivenUp, lastFailureOf } from '../../dedup/record.ts';
@@ -36,6 +37,7 @@ export function retryingRowOf(stored: Listed<DedupRecord>): RetryingRow | undefi
   if (!run || !isRetrying(stored)) return undefined;
   return {
     ...run,
+    key: lookUpKeyOf(id, record),
     failure: lastFailureOf(record),
     retryAtMs: retryAtOf(stored),
     firstSeenAtMs: record.firstSeenAtMs,
