@@ -6,6 +6,7 @@ import { wasTroubled } from '../retries/outcome.ts';
 import {
   about,
   type Command,
+  type Commit,
   commandsOf,
   type LetterChange,
   mayBeRemoved,
@@ -124,7 +125,12 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
-  const death = [end, ...changes.slice(released + 1)].find((one) => one?.state === 'dead');
+  // A duplicate that was a conflict before the command accepted it is not the republished message.
+  const isOfDuplicate = ({ reason, publishedAtMs }: LetterChange) =>
+    !end && reason === 'conflict' && publishedAtMs < command.beganAtMs;
+  const death = [end, ...changes.slice(released + 1)].find(
+    (one) => one?.state === 'dead' && !isOfDuplicate(one),
+  );
   const untilMs = Math.max(death?.atMs ?? never, command.endedAtMs, end?.atMs ?? 0);
   if (attemptsSince(outcome, id, command.beganAtMs).some(({ beganAtMs }) => beganAtMs <= untilMs))
     return false;
@@ -210,13 +216,22 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   return run !== undefined && `${id} ran at ${run.beganAtMs} ms`;
 };
 
+/** Without a stream or transaction, a freeze can separate an effect from the end of its run. */
+function finishedAtMs({ plan, completions }: Outcome, { id, atMs }: Commit): number {
+  const { key, stream } = plan.items.find((item) => item.id === id) ?? {};
+  const completion = completions.find((one) => one.key === key && one.atMs >= atMs);
+  return stream || plan.setup.transaction ? atMs : (completion?.atMs ?? atMs);
+}
+
 /** The messages that were handled before a replay run again, as does the dead letter for which it was advised. */
 const isReplayed: MessageCheck = (outcome, command, id) => {
   const { plan, effects } = outcome;
   // A replay reopens only what was finished before its request (docs/internals/protocol.md 11.4).
   const settledMs = command.beganAtMs - plan.setup.leaseMs;
   const isNamed = command.advice?.letter?.id === id;
-  if (!isNamed && !about(effects, id).some(({ atMs }) => atMs < settledMs)) return false;
+  const isSettled = (effect: Commit) =>
+    effect.atMs < settledMs && finishedAtMs(outcome, effect) < command.beganAtMs;
+  if (!isNamed && !about(effects, id).some(isSettled)) return false;
   if (attemptsSince(outcome, id, settledMs).length > 0) return false;
   // The previous release keeps one record for a key, which an accepted conflict replaces.
   const isAccepted = (other: string) =>

@@ -50,7 +50,17 @@ function watchLetters({ documents, seen, sinceMs, tell }: World): void {
       const mark = [state, reason, runId, Number(fields.deadAt)].join();
       if (before?.mark === mark) continue;
       const id = before?.id ?? idIn(message?.data ?? new Uint8Array());
-      const change = { letterId, id, state, reason, runId, atMs: sinceMs(), mark } as const;
+      const publishedAtMs = Object(message).publishTime?.toMillis() - startMs;
+      const change = {
+        letterId,
+        id,
+        state,
+        reason,
+        runId,
+        publishedAtMs,
+        atMs: sinceMs(),
+        mark,
+      } as const;
       latest.set(letterId, change);
       seen.letters.push(change);
       if (state !== 'retrying' || before?.state !== state)
@@ -59,7 +69,19 @@ function watchLetters({ documents, seen, sinceMs, tell }: World): void {
   });
 }
 
+function watchCompletions({ documents, seen, sinceMs }: World): void {
+  const revisions = new Map<string, unknown>();
+  documents.onCommit('ptk-dedup', () => {
+    for (const [id, { fields }] of documents.collections.get('ptk-dedup') ?? []) {
+      if (fields.state !== 'done' || revisions.get(id) === fields.rev) continue;
+      revisions.set(id, fields.rev);
+      seen.completions.push({ key: String(fields.key), atMs: sinceMs() });
+    }
+  });
+}
+
 export function watchDatabase(world: World): void {
+  watchCompletions(world);
   watchDirectives(world);
   watchLetters(world);
   for (const stream of world.streams) watchStreamReplays(world, stream);

@@ -48,6 +48,8 @@ export interface LetterChange {
   readonly reason: string;
   /** The run or command that holds the dead letter; empty if there is none. */
   readonly runId: string;
+  /** When the newest copy that has become this dead letter was published. */
+  readonly publishedAtMs: number;
   readonly atMs: number;
 }
 
@@ -103,6 +105,8 @@ export interface Seen {
   readonly attempts: Run[];
   readonly runs: HandlerRun[];
   readonly effects: Commit[];
+  /** The writes that leave a dedup record `done`. */
+  readonly completions: { readonly key: string; readonly atMs: number }[];
   readonly replays: Replay[];
   readonly standings: Standing[];
   readonly letters: LetterChange[];
@@ -118,6 +122,7 @@ export const nothingSeen = (): Seen => ({
   attempts: [],
   runs: [],
   effects: [],
+  completions: [],
   replays: [],
   standings: [],
   letters: [],
