@@ -136,27 +136,6 @@ test('a new publish runs after the discard of an accepted conflict that has fail
   expect([texts(), await letters()]).toEqual([['first', 'second'], []]);
 });
 
-test('status lists a redriven conflict that fails under a key with which it can run now', async () => {
-  const retry = { attempts: 5, minMs: 2 * dayMs, maxMs: 2 * dayMs };
-  const { ptk, texts, failing, wait } = await afterConflict({ retry });
-  const run = async (...words: string[]) => {
-    const lines: string[] = [];
-    await runCli(words, environment(), (line) => void lines.push(line));
-    return lines.join('\n');
-  };
-  const listedKey = async () => /message '(k~[\da-f]{16})/.exec(await run('status'))?.[1];
-  failing.add('second');
-  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
-  await expect.poll(listedKey).toEqual(ownKey);
-  await expect.poll(() => storedIn(ptk, 'retries').records()).toHaveLength(1);
-  failing.clear();
-  const key = (await listedKey()) ?? '';
-  expect(await run('message', key)).toContain('failed once');
-  expect(await ptk.retryNow('billing', key)).toMatchObject({ outcome: 'requested' });
-  await wait();
-  expect(texts()).toEqual(['first', 'second']);
-});
-
 test('the retry of an event that was too old for its document applies it', async () => {
   const { ptk, wait, retry } = await afterConflict();
   const applied: string[] = [];

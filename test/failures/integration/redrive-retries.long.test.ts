@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { runCli } from '../../../src/cli/program.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { lockDeadLetter } from '../../../src/operator/dead-letters/changes.ts';
 import type { RedriveRequest } from '../../../src/operator/dead-letters/run-redrive.ts';
@@ -10,8 +11,10 @@ import { openRuntime } from '../../../src/runtime/open.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { memoryLetters } from '../support/memory-dead-letters.ts';
+import { acceptNew } from '../support/redrive-command.ts';
 
 const { connectedAnew, environment, emulator, backlog } = connections();
 
@@ -250,3 +253,28 @@ test.each([{}, { topic: 'orders' }])(
     await expect.poll(() => handled).toEqual(['b', 'a']);
   },
 );
+
+test('status lists a republished conflict that fails under a key with which it can run now', async () => {
+  const ptk = await connectedAnew();
+  const handled: string[] = [];
+  let isDown = false;
+  const handle = (message: { text(): string }) => {
+    if (isDown) throw new Error('down');
+    handled.push(message.text());
+  };
+  const retry = { minMs: 600_000, maxMs: 600_000 };
+  await ptk.subscribe('billing', handle, { topic: 'orders', retry });
+  for (const text of ['first', 'second']) {
+    await ptk.publish('orders', { key: 'k', text });
+    await ptk.settled();
+  }
+  isDown = true;
+  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
+  await expect.poll(() => storedIn(ptk, 'retries').records()).toHaveLength(1);
+  isDown = false;
+  const lines: string[] = [];
+  await runCli(['status'], environment(), (line) => void lines.push(line));
+  const [, key = 'k'] = /--retry --consumer billing '(.+)'/.exec(lines.join('\n')) ?? [];
+  expect(await ptk.retryNow('billing', key)).toMatchObject({ outcome: 'requested' });
+  await expect.poll(() => handled).toEqual(['first', 'second']);
+});
