@@ -134,6 +134,7 @@ test('the seeds that once revealed a fault keep every guarantee', {
 
 test.each([
   ['a redrive meets the unfinished run of another message', 6_000_092_099],
+  ['a third message of a key makes its first a conflict', 6_000_002_523],
   ['an owner of retries steps down behind a dead process', 736_325],
 ])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');

@@ -1,8 +1,9 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, pairsOf } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { effectiveMs, mayNotHaveKnown } from '../outage/guarantees.ts';
-import { about, type Commit, covers, type Outcome, type Replay } from './outcome.ts';
+import { about, type Commit, covers, type Outcome, type Replay, sharingKey } from './outcome.ts';
 import type { Item } from './plan.ts';
 
 /**
@@ -28,6 +29,25 @@ const mayBeRepeated = ({ plan }: Outcome, commit: Commit): boolean =>
   !plan.setup.transaction && !isCalm(plan) && mayRepeat(commit, plan);
 
 /**
+ * The previous release keeps one record for a key. Once a conflict is accepted, a copy of a handled
+ * message can therefore become a `conflict`, whose retry runs it again.
+ */
+function isRetriedAsConflict(outcome: Outcome, before: Commit, after: Commit): boolean {
+  const conflicts = outcome.letters.filter(
+    ({ id, reason, atMs }) =>
+      reason === 'conflict' && atMs < after.beganAtMs && sharingKey(outcome, after.id).includes(id),
+  );
+  const accepted = conflicts.filter(({ state }) => state === 'retrying' || state === 'held');
+  return about(conflicts, after.id).some(
+    (death) =>
+      death.state === 'dead' &&
+      death.atMs > before.atMs &&
+      accepted.some(({ atMs }) => atMs < death.atMs) &&
+      about(accepted, after.id).some(({ atMs }) => atMs > death.atMs),
+  );
+}
+
+/**
  * A second commit of a message needs a replay between the starts of the two runs, and each replay
  * allows only one further commit.
  */
@@ -42,6 +62,12 @@ export const commitsOncePerReplay = (outcome: Outcome): Checked =>
         ({ fromMs, untilMs }) =>
           fromMs <= after.beganAtMs && (before.claimedAtMs <= untilMs || mayNotHaveKnown(before)),
       );
+      const isOfRelease = index < 0 && outcome.plan.release !== undefined;
+      if (
+        isOfRelease &&
+        excused('conflictInPreviousRelease', isRetriedAsConflict(outcome, before, after))
+      )
+        continue;
       if (index < 0)
         return `${item.id} committed in runs from ${before.beganAtMs} and ${after.beganAtMs} ms, with no replay of its own between them`;
       permits.splice(index, 1);
