@@ -1,4 +1,5 @@
 import { expect, onTestFinished, test } from 'vitest';
+import { runCli } from '../../../src/cli/program.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { lockDeadLetter } from '../../../src/operator/dead-letters/changes.ts';
 import type { RedriveRequest } from '../../../src/operator/dead-letters/run-redrive.ts';
@@ -10,8 +11,10 @@ import { openRuntime } from '../../../src/runtime/open.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
 import { memoryLetters } from '../support/memory-dead-letters.ts';
+import { acceptNew } from '../support/redrive-command.ts';
 
 const { connectedAnew, environment, emulator, backlog } = connections();
 
@@ -226,6 +229,19 @@ test.each([{}, { topic: 'orders' }])(
   },
 );
 
+test('a retry does not overtake a dead letter that another command holds', async () => {
+  const { ptk, runtime, handled, idle, fail } = await shop();
+  await fail(texts, { stream: 's' });
+  const parts = await letterStorePartsOf(runtime);
+  const [first] = await parts.store.page({ state: 'dead', key: 'a' }, 1);
+  const unlock = first && (await lockDeadLetter(parts, first));
+  expect(await ptk.deadLetters.retry({})).toBe(0);
+  await unlock?.(false);
+  await ptk.deadLetters.retry({});
+  await idle();
+  expect(handled).toEqual(texts);
+});
+
 test('a dead letter whose retry has failed is found by the next redrive', async () => {
   const { handled, refused, forward, redrive } = await shop();
   refused.add('a');
@@ -251,3 +267,28 @@ test.each([{}, { topic: 'orders' }])(
     await expect.poll(() => handled).toEqual(['b', 'a']);
   },
 );
+
+test('status lists a republished conflict that fails under a key with which it can run now', async () => {
+  const ptk = await connectedAnew();
+  const handled: string[] = [];
+  let isDown = false;
+  const handle = (message: { text(): string }) => {
+    if (isDown) throw new Error('down');
+    handled.push(message.text());
+  };
+  const retry = { minMs: 600_000, maxMs: 600_000 };
+  await ptk.subscribe('billing', handle, { topic: 'orders', retry });
+  for (const text of ['first', 'second']) {
+    await ptk.publish('orders', { key: 'k', text });
+    await ptk.settled();
+  }
+  isDown = true;
+  await acceptNew(environment(), 'dead-letters', '--limit', '1', '--topic', 'orders');
+  await expect.poll(() => storedIn(ptk, 'retries').records()).toHaveLength(1);
+  isDown = false;
+  const lines: string[] = [];
+  await runCli(['status'], environment(), (line) => void lines.push(line));
+  const [, key = 'k'] = /--retry --consumer billing '(.+)'/.exec(lines.join('\n')) ?? [];
+  expect(await ptk.retryNow('billing', key)).toMatchObject({ outcome: 'requested' });
+  await expect.poll(() => handled).toEqual(['first', 'second']);
+});
