@@ -1,6 +1,7 @@
 import { EventEmitter } from 'node:events';
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import grpc from '@grpc/grpc-js';
+import protojson from 'protobufjs/ext/protojson.js';
 import { parseExactly } from '../../shared/core/schemas/proto-json.ts';
 import { detailsAsJson } from '../core/error-info.ts';
 import {
@@ -16,7 +17,6 @@ import { readJsonBody } from '../core/json-body.ts';
 import type { Identity } from '../core/oidc.ts';
 import { requestOf } from './request.ts';
 import { findRoute, type Route, routesOf } from './routes.ts';
-import { jsonOf } from './to-json.ts';
 
 /** A gRPC method handler, unary or server-streaming. */
 type Handler = (
@@ -104,14 +104,16 @@ export function serveRest(
       response,
     );
     const json = answers.map((one) =>
-      jsonOf(responseType, responseType.decode(responseSerialize(one))),
+      protojson.toJson(responseType, responseType.decode(responseSerialize(one))),
     );
     return responseStream ? json : json[0];
   };
 
   return (request, response) => {
     const send = (code: number, body: unknown) =>
-      response.writeHead(code, { 'content-type': 'application/json' }).end(JSON.stringify(body));
+      response
+        .writeHead(code, { 'content-type': 'application/json' })
+        .end(JSON.stringify(body, signed));
     answer(request, response).then(
       (json) => send(200, json),
       (error: unknown) => {
@@ -131,6 +133,9 @@ export function serveRest(
     );
   };
 }
+
+/** `JSON.stringify` drops the sign of a zero. */
+const signed = (_: string, value: unknown): unknown => (Object.is(value, -0) ? '-0' : value);
 
 /** Parses a JSON body. Google's Node clients send an empty string for an empty message. */
 function parseBody(bytes: Buffer): unknown {
