@@ -7,6 +7,7 @@ import {
   serviceOf,
   unary,
 } from '../core/grpc.ts';
+import { type Paging, page } from '../core/paging.ts';
 import {
   defaults,
   fieldMessage,
@@ -21,12 +22,7 @@ import type { IndexCatalog } from './index-catalog.ts';
 import type { FieldOverride } from './index-definitions.ts';
 import { checkDatabase } from './paths.ts';
 
-type ListRequest = {
-  readonly parent: string;
-  readonly filter: string;
-  readonly pageSize: number;
-  readonly pageToken: string;
-};
+type ListRequest = Paging & { readonly parent: string; readonly filter: string };
 
 /** Serves the indexes and field settings of Firestore's admin API. */
 export function registerAdmin(server: Registry, parts: CallParts, catalog: IndexCatalog): void {
@@ -91,17 +87,7 @@ function filterOf(filter: string): (field: FieldOverride) => boolean {
   return (field) => terms.some((matches) => matches(field));
 }
 
-function pageOf(
-  member: string,
-  items: readonly object[],
-  { pageSize, pageToken }: ListRequest,
-): object {
-  if (!/^\d*$/.test(pageToken) || pageSize < 0)
-    throw invalidArgument('the page token or the page size is invalid');
-  const start = Number(pageToken);
-  const end = start + (pageSize || items.length);
-  return {
-    [member]: items.slice(start, end),
-    nextPageToken: end < items.length ? String(end) : '',
-  };
+function pageOf(member: string, all: readonly object[], request: Paging): object {
+  const { items, nextPageToken } = page(all, request);
+  return { [member]: items, nextPageToken };
 }

@@ -1,4 +1,5 @@
 import { invalidArgument, unimplemented } from '../core/grpc.ts';
+import { type Page, type Paging, pageByName } from '../core/paging.ts';
 import type { Reader } from './database.ts';
 import type { Timestamp } from './instants.ts';
 import { idsBelow, nameField } from './paths.ts';
@@ -7,16 +8,12 @@ import type { StructuredQuery } from './structured-query.ts';
 import { compareNames } from './text-order.ts';
 import type { StoredDocument } from './values.ts';
 
-export type ListDocumentsRequest = {
+export type ListDocumentsRequest = Paging & {
   readonly parent: string;
   readonly collectionId: string;
-  readonly pageSize: number;
-  readonly pageToken: string;
   readonly orderBy: string;
   readonly showMissing: boolean;
 };
-
-export type Page<Item> = { readonly items: readonly Item[]; readonly nextPageToken: string };
 
 /**
  * Lists a collection's documents in name order. With `showMissing`, also lists the names of missing
@@ -36,9 +33,8 @@ export function listDocuments(
       (id) => `${collection}/${id}`,
     );
     for (const name of above) if (!present.has(name)) found.push(name);
-    found.sort((left, right) => compareNames(nameOf(left), nameOf(right)));
   }
-  return pageOf(found, nameOf, request);
+  return pageOf(found, request);
 }
 
 /**
@@ -46,22 +42,16 @@ export function listDocuments(
  */
 export function listCollectionIds(
   reader: Reader,
-  request: { parent: string; pageSize: number; pageToken: string },
+  request: Paging & { parent: string },
 ): Page<string> {
-  return pageOf(
-    idsBelow(request.parent, reader.collectionsBelow(request.parent)).sort(compareNames),
-    (id) => id,
-    request,
-  );
+  return pageOf(idsBelow(request.parent, reader.collectionsBelow(request.parent)), request);
 }
 
-export type PartitionRequest = {
+export type PartitionRequest = Paging & {
   readonly parent: string;
   readonly structuredQuery: StructuredQuery | null;
   readonly partitionCount: string;
   readonly readTime: Timestamp | null;
-  readonly pageSize: number;
-  readonly pageToken: string;
 };
 
 /**
@@ -86,7 +76,6 @@ export function partitionPoints(
   );
   return pageOf(
     points.flatMap((row) => row?.document.name ?? []),
-    (name) => name,
     paging,
   );
 }
@@ -137,24 +126,5 @@ export function everythingIn(collectionId: string): StructuredQuery {
   };
 }
 
-/**
- * Returns one page. The page token is the key of the previous page's last item, so paging stays
- * correct when items are added or deleted.
- */
-function pageOf<Item>(
-  items: readonly Item[],
-  keyOf: (item: Item) => string,
-  { pageSize, pageToken }: { pageSize: number; pageToken: string },
-): Page<Item> {
-  if (pageSize < 0) throw invalidArgument(`page_size is ${pageSize}; it must not be negative`);
-  const after = Buffer.from(pageToken, 'base64url').toString();
-  const rest =
-    pageToken === '' ? items : items.filter((item) => compareNames(keyOf(item), after) > 0);
-  const page = pageSize === 0 ? rest : rest.slice(0, pageSize);
-  const last = page.at(-1);
-  const nextPageToken =
-    last !== undefined && page.length < rest.length
-      ? Buffer.from(keyOf(last)).toString('base64url')
-      : '';
-  return { items: page, nextPageToken };
-}
+const pageOf = <Item extends StoredDocument | string>(items: readonly Item[], paging: Paging) =>
+  pageByName(items, nameOf, paging, { compare: compareNames });

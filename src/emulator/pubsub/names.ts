@@ -42,25 +42,7 @@ export const taken = (kind: string, name: string): RpcError =>
     `Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`,
   );
 
-export type Paging = { readonly pageSize: number; readonly pageToken: string };
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };
-
-const maxPageSize = 1_000;
-
-/**
- * Returns one page of a list that is in creation order. The page token is the next page's offset.
- */
-export function page<T>(
-  all: readonly T[],
-  { pageSize, pageToken }: Paging,
-): { items: T[]; nextPageToken: string } {
-  const from = pageToken === '' ? 0 : Number(pageToken);
-  if (pageSize < 0) throw invalidArgument(`page_size is ${pageSize}; it must not be negative`);
-  if (!Number.isSafeInteger(from) || from < 0)
-    throw invalidArgument(`page_token "${pageToken}" was not issued by this service`);
-  const end = from + (pageSize === 0 ? maxPageSize : Math.min(pageSize, maxPageSize));
-  return { items: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
-}
 
 /** The topic name that a subscription or snapshot reports after its topic is deleted. */
 export const deletedTopic = '_deleted-topic_';

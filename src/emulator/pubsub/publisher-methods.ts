@@ -1,7 +1,8 @@
 import type { Http2Session } from 'node:http2';
 import { invalidArgument } from '../core/grpc.ts';
+import { type Paging, page } from '../core/paging.ts';
 import type { MessageContent } from './messages.ts';
-import { checkProject, deletedTopic, type Mask, type Paging, page } from './names.ts';
+import { checkProject, deletedTopic, type Mask } from './names.ts';
 import type { PubsubState } from './state.ts';
 import type { TopicSettings } from './topic-settings.ts';
 

@@ -1,6 +1,7 @@
 import { invalidArgument } from '../core/grpc.ts';
+import { type Paging, page } from '../core/paging.ts';
 import type { Time } from '../core/time.ts';
-import { checkName, checkProject, type Paging, page, projectOf, taken } from './names.ts';
+import { checkName, checkProject, projectOf, taken } from './names.ts';
 import {
   checkCompatible,
   checkDefinition,

@@ -1,6 +1,7 @@
 import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
+import { type Paging, page } from '../core/paging.ts';
 import { msOf, type Timestamp } from './messages.ts';
-import { checkProject, type Mask, type Paging, page, projectOf } from './names.ts';
+import { checkProject, type Mask, projectOf } from './names.ts';
 import type { SnapshotSettings } from './snapshots.ts';
 import type { PubsubState } from './state.ts';
 import type { Subscription } from './subscription.ts';

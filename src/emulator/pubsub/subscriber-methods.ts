@@ -1,15 +1,8 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
 import { type CallParts, invalidArgument } from '../core/grpc.ts';
+import { type Paging, page } from '../core/paging.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
-import {
-  checkName,
-  checkProject,
-  type Mask,
-  type Paging,
-  page,
-  projectOf,
-  taken,
-} from './names.ts';
+import { checkName, checkProject, type Mask, projectOf, taken } from './names.ts';
 import { pull } from './pull.ts';
 import { checkMade } from './serials.ts';
 import { normalized, type PushConfig, type SubscriptionSettings, updated } from './settings.ts';

@@ -1,12 +1,13 @@
 import { alreadyExists, invalidArgument, unimplemented } from '../core/grpc.ts';
+import { type Paging, pageByName } from '../core/paging.ts';
 import { parseLocation, parseQueue } from './names.ts';
-import { type PageRequest, pageOf } from './paging.ts';
+
 import { maskSettings, type QueueRequest, resolveSettings } from './queue-settings.ts';
 import type { Queues } from './queues.ts';
 
 type Named = { readonly name: string };
 
-const largestPage = 9800;
+const maxSize = 9800;
 
 /** The queue handlers of CloudTasks, keyed by RPC name. */
 export function createQueueMethods(queues: Queues) {
@@ -38,12 +39,12 @@ export function createQueueMethods(queues: Queues) {
       return current.message();
     },
     GetQueue: ({ name }: Named) => queues.find(name).message(),
-    ListQueues({ parent, filter, ...paging }: { parent: string; filter: string } & PageRequest) {
+    ListQueues({ parent, filter, ...paging }: { parent: string; filter: string } & Paging) {
       parseLocation(parent);
       if (filter) throw unimplemented('ListQueuesRequest.filter');
       const here = [...queues.all()].filter(({ queueName }) => queueName.location === parent);
-      const { page, nextPageToken } = pageOf(here, paging, largestPage);
-      return { queues: page.map((queue) => queue.message()), nextPageToken };
+      const { items, nextPageToken } = pageByName(here, ({ name }) => name, paging, { maxSize });
+      return { queues: items.map((queue) => queue.message()), nextPageToken };
     },
     DeleteQueue({ name }: Named) {
       queues.delete(name);

@@ -1,15 +1,16 @@
 import { invalidArgument, notFound } from '../core/grpc.ts';
+import { type Paging, pageByName } from '../core/paging.ts';
 import type { Time } from '../core/time.ts';
 import { parseQueue, parseTask } from './names.ts';
 import { createTask, type TaskRequest } from './new-task.ts';
-import { type PageRequest, pageOf } from './paging.ts';
+
 import type { Queues } from './queues.ts';
 import { taskMessage, type View } from './task.ts';
 
 type Named = { readonly name: string };
 type Viewed = { readonly responseView: View };
 
-const largestPage = 1000;
+const maxSize = 1000;
 
 /** The task handlers of CloudTasks, keyed by RPC name. */
 export function createTaskMethods(queues: Queues, newId: () => string, time: Time) {
@@ -44,9 +45,10 @@ export function createTaskMethods(queues: Queues, newId: () => string, time: Tim
       const { queue, id } = parseTask(name);
       return taskMessage(queues.find(queue).find(id), responseView);
     },
-    ListTasks({ parent, responseView, ...paging }: { parent: string } & Viewed & PageRequest) {
-      const { page, nextPageToken } = pageOf(queues.find(parent).tasks(), paging, largestPage);
-      return { tasks: page.map((task) => taskMessage(task, responseView)), nextPageToken };
+    ListTasks({ parent, responseView, ...paging }: { parent: string } & Viewed & Paging) {
+      const all = queues.find(parent).tasks();
+      const { items, nextPageToken } = pageByName(all, ({ name }) => name, paging, { maxSize });
+      return { tasks: items.map((task) => taskMessage(task, responseView)), nextPageToken };
     },
     DeleteTask({ name }: Named) {
       const { queue, id } = parseTask(name);
