@@ -1,7 +1,7 @@
 import type { MessageHistory } from '../operator/diagnosis/read-message-history.ts';
 import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
-import type { Problem } from '../shared/core/diagnosis.ts';
+import { formatInstant, type Problem } from '../shared/core/diagnosis.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { RetryNowRefusal } from '../shared/failures/retries/decide-now.ts';
@@ -9,7 +9,7 @@ import { fixLines } from './advice/printed-commands.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import type { Shell } from './doctor/action-commands.ts';
-import { detailsOf, instant, stateText } from './doctor/diagnosis-lines.ts';
+import { detailsOf, stateText } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/with-shell.ts';
 import { commandsOfMessage } from './message-commands.ts';
 
@@ -171,7 +171,7 @@ function explained(key: string, life: MessageHistory, shell: Shell, diversion: s
     ? ` in stream ${quoted(orderedAs ?? place.stream)}, sequence number ${place.sequence}`
     : '';
   const history = steps
-    .map(({ what, atMs }) => (atMs === undefined ? what : `${what} ${instant(atMs)}`))
+    .map(({ what, atMs }) => (atMs === undefined ? what : `${what} ${formatInstant(atMs)}`))
     .join(', ');
   const details = [
     ...(history ? [`History: ${history}`] : []),

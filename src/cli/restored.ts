@@ -5,6 +5,7 @@ import type { ResumedStreams } from '../operator/restore/restored.ts';
 import type { Seek } from '../operator/restore/seek-to-backup.ts';
 import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
+import { formatInstant } from '../shared/core/diagnosis.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { errorCodeOf, invalid, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -20,7 +21,6 @@ import type { Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
-import { instant } from './doctor/diagnosis-lines.ts';
 import { seekCommandFor } from './doctor/fixes.ts';
 import { withShell } from './doctor/with-shell.ts';
 
@@ -57,7 +57,7 @@ export async function runRestored(
           seekMs !== undefined || flags.yes || Boolean(call.dialog?.ask),
         );
       await confirm(call, async () => [
-        `This would record a restore. Subscriptions that would deliver again from ${seekMs === undefined ? 'the earliest safe time' : instant(seekMs)}: ${subscriptions.length}`,
+        `This would record a restore. Subscriptions that would deliver again from ${seekMs === undefined ? 'the earliest safe time' : formatInstant(seekMs)}: ${subscriptions.length}`,
         ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
     }
@@ -194,19 +194,19 @@ function doubtText(toMs: number, silentSinceMs: number): string {
     toMs > silentSinceMs
       ? 'the messages between these times are lost unless you repeat the command with an earlier time'
       : 'repeat the command without a time, which also covers the messages that were waiting at the time of the backup';
-  return `The given time may be after the backup, because the consumer had been silent since ${instant(silentSinceMs)}. If so, ${loss}.`;
+  return `The given time may be after the backup, because the consumer had been silent since ${formatInstant(silentSinceMs)}. If so, ${loss}.`;
 }
 
 function reachOf({ toMs, uncovered, silentSinceMs }: Extract<Seek, { toMs: number }>): string {
   if (silentSinceMs !== undefined)
-    return `from ${instant(toMs)}. ${doubtText(toMs, silentSinceMs)}`;
-  if (!uncovered) return `from ${instant(toMs)}`;
+    return `from ${formatInstant(toMs)}. ${doubtText(toMs, silentSinceMs)}`;
+  if (!uncovered) return `from ${formatInstant(toMs)}`;
   const { beforeMs, limit, lastSeenAtMs } = uncovered;
   const loss =
     lastSeenAtMs === undefined
       ? 'That matters only if they were still waiting at the time of the backup'
-      : `This database last saw the consumer at ${instant(lastSeenAtMs)}, so the messages between these times may be lost`;
-  return `from ${instant(beforeMs)}. Earlier messages are not covered, because ${limitTexts[limit]}. ${loss}.`;
+      : `This database last saw the consumer at ${formatInstant(lastSeenAtMs)}, so the messages between these times may be lost`;
+  return `from ${formatInstant(beforeMs)}. Earlier messages are not covered, because ${limitTexts[limit]}. ${loss}.`;
 }
 
 const previewOf = (seek: Seek): string =>
@@ -233,7 +233,7 @@ function linesOf({ restoredAtMs, resumed, refused, repaired, seeks, remaining }:
   const named = ({ stream, consumer }: Answer['resumed'][number]) =>
     `stream ${quoted(stream)}, consumer ${quoted(consumer)}`;
   return [
-    `Recorded the restore at ${instant(restoredAtMs)}. A running publisher notices it within 15 minutes. In other databases, a blocked stream then continues with its next message.`,
+    `Recorded the restore at ${formatInstant(restoredAtMs)}. A running publisher notices it within 15 minutes. In other databases, a blocked stream then continues with its next message.`,
     `Streams that a restore had blocked in this database: ${resumed.length} resumed${refused.length > 0 ? `, ${refused.length} refused` : ''}.`,
     ...fixLines({
       details: [

@@ -1,5 +1,6 @@
 import { type Operator, operatorOf } from '../operator/operator.ts';
 import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
+import { formatInstant } from '../shared/core/diagnosis.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
@@ -8,7 +9,6 @@ import { confirm } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
-import { instant } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/with-shell.ts';
 
 type Act = (
@@ -74,7 +74,7 @@ function actOf(call: Invocation<'subscriptions'>, name: string): Act {
   if (verb === 'skip-lost') {
     let beforeMs = timeOf('before');
     const effectOf = (tense: string, change: { beforeMs: number; waiting: number }) =>
-      `Streams of ${name} ${tense} skip missing messages that were published before ${instant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`;
+      `Streams of ${name} ${tense} skip missing messages that were published before ${formatInstant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`;
     return async (commands) => {
       const isKnown = (await commands.consumersOf(name)).length > 0;
       await confirm(call, async () => {
@@ -126,7 +126,7 @@ const replay =
       if (consumers.length === 0) return [change, unknown('would redeliver')] as const;
       const { messages, streams, isMore } = await commands.countHandledSince(consumers, fromMs);
       const more = isMore ? '+' : '';
-      const text = `${name} would handle its messages from ${instant(fromMs)} on again. Messages that this database has recorded since then: ${messages}${more}. Streams: ${streams}${more}.`;
+      const text = `${name} would handle its messages from ${formatInstant(fromMs)} on again. Messages that this database has recorded since then: ${messages}${more}. Streams: ${streams}${more}.`;
       return [change, text] as const;
     };
     if (call.flags['dry-run']) return preview();
@@ -142,6 +142,6 @@ const replay =
       change,
       consumers.length === 0
         ? unknown('redelivers')
-        : `${name} now handles its messages from ${instant(fromMs)} on again, as far as Pub/Sub has retained them; status shows the result, and --cancel stops the replay`,
+        : `${name} now handles its messages from ${formatInstant(fromMs)} on again, as far as Pub/Sub has retained them; status shows the result, and --cancel stops the replay`,
     ];
   };

@@ -13,13 +13,13 @@ import {
   type ReplayVerdict,
 } from '../../operator/subscriptions/decide-replay.ts';
 import { pullsOf, retiredAs, retiredText } from '../../operator/subscriptions/standing.ts';
-import { type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
+import { formatInstant, type Problem, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { lettersText } from '../dead-letters/lines.ts';
 import { commandsOf, inspectionOf, isRetriedLetter, type Shell } from './action-commands.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
-import { detailsOf, instant, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
+import { detailsOf, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
 import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
 
@@ -62,7 +62,7 @@ function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked
     .filter(isAsked)
     .map(({ name, consumer, status, lastSeenAtMs, version, keys }): CheckResult => {
       const what = `service of ${quoted(name || consumer)}`;
-      const seen = `last seen ${instant(lastSeenAtMs)}`;
+      const seen = `last seen ${formatInstant(lastSeenAtMs)}`;
       const retired = retiredAs(standing.retired, { consumer, name });
       if (retired) {
         const removal = retired.isRemovable && {

@@ -164,7 +164,7 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
   const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
   for (const { name, need, isForLetters, subscriptions } of topics) {
     const what = `topic ${name}`;
-    const subscribe = fixes.createSubscription(shortOf(name), name, 'deadLetters');
+    const subscribe = fixes.createSubscription(shortName(name), name, 'deadLetters');
     if ('unchecked' in subscriptions) notChecked.push({ what, why: subscriptions.unchecked });
     else if (subscriptions.value === undefined) {
       const create = fixes.createTopic(name);
@@ -184,8 +184,6 @@ export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Pa
   }
   return { findings, notChecked };
 }
-
-const shortOf = (name: string): string => shortName(name);
 
 /** Pub/Sub's name for the topic of a subscription whose topic was deleted. */
 const deletedTopic = '_deleted-topic_';
@@ -208,7 +206,7 @@ export function usableSubscriptionsOf(
         level: 'error',
         what,
         why: `it does not exist${registeredTopic ? '' : ". Check the topic's name in this command"}`,
-        command: fixes.createSubscription(name, registeredTopic || shortOf(name), use),
+        command: fixes.createSubscription(name, registeredTopic || shortName(name), use),
       });
     else if (found.value.topic === deletedTopic)
       findings.push({

@@ -1,11 +1,13 @@
 import { hiddenTextAdvice, lacksText, lacksTextIn } from '../../operator/diagnosis/hidden-text.ts';
-import { type Problem, type Subject, withoutText } from '../../shared/core/diagnosis.ts';
+import {
+  formatInstant,
+  type Problem,
+  type Subject,
+  withoutText,
+} from '../../shared/core/diagnosis.ts';
 import { type Failure, failureLine } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-
-export const instant = (atMs: number): string =>
-  new Date(atMs).toJSON()?.replace(/\.\d+Z$/, 'Z') ?? 'an unknown time';
 
 /**
  * The label that starts a diagnosis line. Usually the state, but more precise for two states:
@@ -42,8 +44,9 @@ export function detailsOf({ consumer, topic, diagnosis }: Problem): string[] {
   const facts = [
     consumer && `consumer ${quoted(consumer)}`,
     topic && `topic ${shortName(topic)}`,
-    sinceMs !== undefined && `since ${instant(sinceMs)}`,
-    dueAtMs !== undefined && `${state === 'retrying' ? 'next attempt' : 'due'} ${instant(dueAtMs)}`,
+    sinceMs !== undefined && `since ${formatInstant(sinceMs)}`,
+    dueAtMs !== undefined &&
+      `${state === 'retrying' ? 'next attempt' : 'due'} ${formatInstant(dueAtMs)}`,
     diagnosis.key !== undefined && `key ${quoted(diagnosis.key)}`,
   ];
   return [

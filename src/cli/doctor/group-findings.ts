@@ -6,6 +6,7 @@ import { adviceOfGroup } from '../../operator/diagnosis/describe-groups.ts';
 import { orderAdviceOf, replayCommandsOf } from '../../operator/diagnosis/describe-order.ts';
 import { sinkAdviceOf } from '../../operator/diagnosis/sink-advice.ts';
 import { toolkitCommand } from '../../operator/diagnosis/toolkit-command.ts';
+import { formatInstant } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
@@ -14,7 +15,7 @@ import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText, unsplitText } from '../dead-letters/lines.ts';
 import { commandsOf, inspectionOf, type Shell } from './action-commands.ts';
 import { commandsOfGroup, streamsText } from './blocked-groups.ts';
-import { instant, lastErrorLine, subjectText } from './diagnosis-lines.ts';
+import { lastErrorLine, subjectText } from './diagnosis-lines.ts';
 import type { Finding } from './facts.ts';
 
 /** @param isCut the group may have more members than were read */
@@ -34,7 +35,7 @@ export function findingOfGroup(group: CauseGroup, isCut: boolean, shell: Shell):
     why: isCut ? `at least ${why}` : why,
     details: [
       `Affected: ${[...named, ...more].join(', ')}`,
-      `since ${instant(oldestAtMs)}`,
+      `since ${formatInstant(oldestAtMs)}`,
       ...(cause.failure ? [lastErrorLine(cause.failure)] : []),
       ...adviceOfGroup(group),
     ],
@@ -96,7 +97,7 @@ export function findingOfLetters(group: DeadLetterGroup): Finding {
     what: `dead letters of ${subscription ? quoted(subscription) : 'unpublished messages'}`,
     why: `${lettersText(count)} (${reason}). ${reasonSentence(reason)}`,
     details: [
-      `since ${instant(oldestAtMs)}`,
+      `since ${formatInstant(oldestAtMs)}`,
       ...(failure ? [lastErrorLine(failure)] : []),
       ...sinkAdviceOf(failure),
       ...(group.cause === undefined

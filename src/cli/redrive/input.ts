@@ -5,6 +5,7 @@ import type { Reason } from '../../shared/failures/redrive/reasons.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
+import { wholeNumber } from '../command-line/whole-number.ts';
 
 export type RedriveCommand = {
   /** If `undefined`, the subscription of the project's dead-letter topic is used. */
@@ -85,12 +86,8 @@ function checkedAs(text: string | undefined): Redrive {
   );
 }
 
-export function checkedLimit(text: string | undefined): number {
-  if (text === undefined) return Number.POSITIVE_INFINITY;
-  if (!/^[1-9]\d{0,8}$/.test(text))
-    throw new UsageError(`--limit is "${text}"; it must be a whole number from 1 to 999999999`);
-  return Number(text);
-}
+export const checkedLimit = (text: string | undefined): number =>
+  wholeNumber('limit', text, 1, 999_999_999) ?? Number.POSITIVE_INFINITY;
 
 export function checkedReason(text: string): Reason {
   if (text !== '') return text;
