@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
@@ -49,15 +50,9 @@ export async function runConsole(
       access: audience === undefined ? () => ({ access }) : identityProxy({ audience, access }),
     }),
   );
-  await new Promise<void>((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) =>
-      reject(
-        error.code === 'EADDRINUSE'
-          ? new Error(`port ${port} is in use; --port 0 picks a free port`)
-          : error,
-      ),
-    );
-    server.listen(port, flags.host, resolve);
+  await once(server.listen(port, flags.host), 'listening').catch((error: NodeJS.ErrnoException) => {
+    if (error.code !== 'EADDRINUSE') throw error;
+    throw new Error(`port ${port} is in use; --port 0 picks a free port`);
   });
   const { clock } = system;
   void warnOfStoppedEmulator(emulatorsIn(environment), servicesWith(database), { clock, log });

@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import type { AddressInfo, Server } from 'node:net';
 
 /** The ports of this process's latest emulators. */
@@ -21,14 +22,10 @@ export async function bind(server: Server, port: number, host: string): Promise<
   return bound;
 }
 
-const bindOnce = (server: Server, port: number, host: string): Promise<number> =>
-  new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) =>
-      reject(
-        error.code === 'EADDRINUSE'
-          ? new Error(`port ${port} is in use`)
-          : new Error(`it cannot listen on ${host}:${port}: ${error.message}`),
-      ),
-    );
-    server.listen(port, host, () => resolve((server.address() as AddressInfo).port));
+async function bindOnce(server: Server, port: number, host: string): Promise<number> {
+  await once(server.listen(port, host), 'listening').catch(({ code, message }) => {
+    if (code === 'EADDRINUSE') throw new Error(`port ${port} is in use`);
+    throw new Error(`it cannot listen on ${host}:${port}: ${message}`);
   });
+  return (server.address() as AddressInfo).port;
+}

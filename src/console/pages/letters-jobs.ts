@@ -30,9 +30,9 @@ export function createJobs<Progress>(subject = 'dead letters') {
       run: (job: Job<Progress>) => Promise<unknown>,
     ): Promise<boolean> {
       if (find(view, id)?.isRunning) return false;
-      const jobs = byRuntime.get(view.runtime) ?? new Map<string, Job<Progress>>();
+      const jobs = byRuntime.getOrInsertComputed(view.runtime, () => new Map());
       const job: Job<Progress> = { isRunning: true, progress };
-      byRuntime.set(view.runtime, jobs.set(id, job));
+      jobs.set(id, job);
       for (const [other, { isRunning }] of jobs)
         if (jobs.size > mostKept && !isRunning) jobs.delete(other);
       const ended = run(job)

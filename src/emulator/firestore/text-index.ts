@@ -16,42 +16,35 @@ export type TextIndex = {
   replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
 };
 
+/** The documents that hold each text in one field, by name. */
+type Texts = Map<string, Map<string, StoredDocument>>;
+
 /** Smaller collections are scanned, which is as fast as an index lookup. */
 const minDocumentsForIndex = 100;
 
 export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>): TextIndex {
-  const fields = new Map<string, Map<string, Map<string, StoredDocument>>>();
+  const fields = new Map<string, Texts>();
   const none: ReadonlyMap<string, StoredDocument> = new Map();
 
-  const put = (
-    texts: Map<string, Map<string, StoredDocument>>,
-    field: string,
-    document: StoredDocument,
-  ) => {
+  const put = (texts: Texts, field: string, document: StoredDocument) => {
     const text = textAt(document, field);
     if (text === undefined) return;
     const holders = texts.getOrInsertComputed(text, () => new Map());
     holders.set(document.name, document);
   };
-  const take = (
-    texts: Map<string, Map<string, StoredDocument>>,
-    field: string,
-    document: StoredDocument,
-  ) => {
+  const take = (texts: Texts, field: string, document: StoredDocument) => {
     const text = textAt(document, field);
     const holders = text === undefined ? undefined : texts.get(text);
     if (text === undefined || !holders) return;
     holders.delete(document.name);
     if (holders.size === 0) texts.delete(text);
   };
-  const textsOf = (field: string) => {
-    const known = fields.get(field);
-    if (known) return known;
-    const texts = new Map<string, Map<string, StoredDocument>>();
-    for (const document of documents.values()) put(texts, field, document);
-    fields.set(field, texts);
-    return texts;
-  };
+  const textsOf = (field: string) =>
+    fields.getOrInsertComputed(field, () => {
+      const texts: Texts = new Map();
+      for (const document of documents.values()) put(texts, field, document);
+      return texts;
+    });
 
   return {
     candidates(equalities) {

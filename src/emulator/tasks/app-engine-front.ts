@@ -1,4 +1,6 @@
+import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
+import type { AddressInfo } from 'node:net';
 
 export type AppEngineFront = { readonly url: string; close(): Promise<void> };
 
@@ -15,14 +17,9 @@ export async function createAppEngineFront({
   target: string;
 }): Promise<AppEngineFront> {
   const server = createServer((incoming, answer) => forward(incoming, answer, target));
-  await new Promise<void>((resolve, reject) =>
-    server.once('error', reject).listen(0, '127.0.0.1', resolve),
-  );
-  const address = server.address();
-  if (address === null || typeof address === 'string')
-    throw new Error('the App Engine front has no port');
+  await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
-    url: `http://127.0.0.1:${address.port}`,
+    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     close: () =>
       new Promise((resolve) => {
         server.close(() => resolve());

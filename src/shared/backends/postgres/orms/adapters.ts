@@ -59,14 +59,12 @@ function adapterOf(
   transaction: object,
   run: (text: string, values: readonly unknown[]) => PromiseLike<unknown>,
 ): AdaptedTransaction {
-  const adapter = adapters.get(transaction) ?? {
+  return adapters.getOrInsertComputed(transaction, () => ({
     async query(text, values = []) {
       const result = await run(text, values);
       return { rows: Array.isArray(result) ? result : Object(result).rows };
     },
-  };
-  adapters.set(transaction, adapter);
-  return adapter;
+  }));
 }
 
 /** A quoted name, a string literal, or a parameter with its number. */

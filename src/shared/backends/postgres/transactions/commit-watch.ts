@@ -81,9 +81,7 @@ export function createCommitWatch(run: RunStatement, system: System, pollMs: num
     watch(id: string, work: () => void, client?: object): void {
       if (isStopped) return;
       if (client) listenTo(client as StatusClient, id);
-      const calls = open.get(id) ?? [];
-      calls.push(work);
-      open.set(id, calls);
+      open.getOrInsert(id, []).push(work);
       const isPollSoon = cancel !== undefined && polls === 0;
       polls = 0;
       if (state === 'resting' && !isPollSoon) schedule();
