@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { brotliDecompressSync, gunzipSync, inflateSync } from 'node:zlib';
 import { type BodyRefusal, maxPushBytes } from '../src/shared/backends/transports/bodies.ts';
 import { isWithoutMetadata } from '../src/shared/backends/transports/push-unwrapped.ts';
+import { attempted } from '../src/shared/core/errors.ts';
 import { tryParseJson } from '../src/shared/core/json.ts';
 import { exceededLimitOf } from './decide-shape.ts';
 
@@ -34,11 +35,7 @@ const decompressors = { gzip: gunzipSync, deflate: inflateSync, br: brotliDecomp
 function decompressed(headers: IncomingHttpHeaders, bytes: Uint8Array): Buffer | undefined {
   const decompress =
     decompressors[headers['content-encoding']?.toLowerCase() as keyof typeof decompressors];
-  try {
-    return decompress?.(bytes, { maxOutputLength: maxPushBytes });
-  } catch {
-    return undefined;
-  }
+  return attempted(() => decompress?.(bytes, { maxOutputLength: maxPushBytes }));
 }
 
 /** As a parsed body, it keeps the raw bytes from being parsed in search of an envelope. */

@@ -1,5 +1,5 @@
 import type { OutgoingHttpHeaders } from 'node:http';
-import { invalid } from '../shared/core/errors.ts';
+import { attempted, invalid } from '../shared/core/errors.ts';
 import { tryParseJson } from '../shared/core/json.ts';
 import { asBuffer } from '../shared/core/message.ts';
 
@@ -58,11 +58,7 @@ export function checkedScopeOf<R extends object>(scopeOf: (request: R) => unknow
 function ignoresRequest<R extends object>(scopeOf: (request: R) => unknown): boolean {
   const { proxy: unreadable, revoke } = Proxy.revocable({} as R, {});
   revoke();
-  try {
-    return scopeOf.length === 0 && scopeOf(unreadable) === null;
-  } catch {
-    return false;
-  }
+  return attempted(() => scopeOf.length === 0 && scopeOf(unreadable) === null) ?? false;
 }
 
 /** @throws INVALID_SETTINGS, because all requests without an owner would share their keys */

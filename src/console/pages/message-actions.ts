@@ -1,4 +1,4 @@
-import { type Failure, malformed } from '../../shared/core/errors.ts';
+import { attempted, type Failure, malformed } from '../../shared/core/errors.ts';
 import { isNestedDeeper, withBigints } from '../../shared/core/json.ts';
 import { failureDetails } from '../view/failure.ts';
 import type { Fields } from '../view/fields.ts';
@@ -24,11 +24,7 @@ export function readable(data: Uint8Array): string {
   try {
     const text = new TextDecoder('utf-8', { fatal: true }).decode(data);
     if (isNestedDeeper(text, indentedLevels)) return text;
-    try {
-      return JSON.stringify(JSON.parse(text, asWritten), null, 2);
-    } catch {
-      return text;
-    }
+    return attempted(() => JSON.stringify(JSON.parse(text, asWritten), null, 2)) ?? text;
   } catch {
     return Buffer.from(data)
       .toString('hex')

@@ -1,6 +1,7 @@
 import type { CounterRow, RunningRow } from '../../shared/backends/store/inspection.ts';
 import { type Diagnosis, stateOfCause } from '../../shared/core/diagnosis.ts';
 import { dueOf } from '../../shared/core/due.ts';
+import { attempted } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { QueueState, Stored } from '../../shared/core/ports.ts';
@@ -658,12 +659,10 @@ function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding
  * delay function.
  */
 function delayEndOf({ dueAtMs, attributes = {}, writtenAtMs }: EntryFacts): number | undefined {
-  try {
-    return dueAtMs ?? dueOf({ attributes, publishTimeMs: Math.floor(writtenAtMs) })?.dueAtMs;
-  } catch {
-    // The delay function makes such a message a dead letter.
-    return undefined;
-  }
+  // The delay function makes a message with an invalid due time a dead letter.
+  return attempted(
+    () => dueAtMs ?? dueOf({ attributes, publishTimeMs: Math.floor(writtenAtMs) })?.dueAtMs,
+  );
 }
 
 function ofDelay(delay: DelayFacts, nowMs: number): Finding {

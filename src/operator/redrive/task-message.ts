@@ -1,4 +1,4 @@
-import { type ErrorCode, errorCodeOf, textOf } from '../../shared/core/errors.ts';
+import { attempted, type ErrorCode, errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import { tryParseJson } from '../../shared/core/json.ts';
 import { filterAttributes } from '../../shared/core/message.ts';
 import type { PayloadStore } from '../../shared/core/ports.ts';
@@ -21,11 +21,7 @@ const taskId = /^[\da-f]{64}$/;
  */
 function taskOf({ deadLetter, originId }: DeadLetterInfo): TaskBody | undefined {
   if (!taskId.test(originId)) return undefined;
-  try {
-    return decodeTask(tryParseJson(Buffer.from(deadLetter.message.data).toString()));
-  } catch {
-    return undefined;
-  }
+  return attempted(() => decodeTask(tryParseJson(Buffer.from(deadLetter.message.data).toString())));
 }
 
 /**

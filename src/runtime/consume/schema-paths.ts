@@ -1,3 +1,4 @@
+import { attempted } from '../../shared/core/errors.ts';
 import { type Declared, reasonOf } from './schema-reasons.ts';
 import type { SchemaIssue, StandardSchema } from './standard-schema.ts';
 
@@ -81,7 +82,8 @@ function definitionsOf(schema: object): unknown[] {
   // ArkType's `json` omits recursive types, and its JSON Schema what comes after a transformation.
   const libraryOptions =
     standard.vendor === 'arktype' ? { fallback: ({ base }: { base: unknown }) => base } : undefined;
-  const jsonSchema = orNothing(() =>
+  // Names that cannot be read stay hidden.
+  const jsonSchema = attempted(() =>
     standard.jsonSchema.input({ target: 'draft-2020-12', libraryOptions }),
   );
   if (standard.vendor === 'arktype') return [json, jsonSchema];
@@ -101,7 +103,7 @@ function contentsOf(definitions: readonly unknown[]) {
   for (const node of nodes) {
     if (nodes.size > maxNodes) break;
     if (Object(node) !== node) continue;
-    for (const child of orNothing(() => childrenOf(Object(node), names)) ?? []) nodes.add(child);
+    for (const child of attempted(() => childrenOf(Object(node), names)) ?? []) nodes.add(child);
   }
   return { names, texts: new Set(nodes.values().filter((node) => typeof node === 'string')) };
 }
@@ -120,15 +122,6 @@ function childrenOf(node: Readonly<Record<string, unknown>>, names: Set<string>)
   return [
     ...fields.flatMap(Object.values),
     ...others,
-    typeof getter === 'function' ? orNothing(() => getter()) : undefined,
+    typeof getter === 'function' ? attempted(() => getter()) : undefined,
   ];
-}
-
-/** Names that cannot be read stay hidden. */
-function orNothing<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

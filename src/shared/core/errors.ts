@@ -468,3 +468,12 @@ export function withoutFailureDetails<Holder extends { readonly failure?: Failur
 ): Holder {
   return holder.failure ? { ...holder, failure: withoutDetails(holder.failure) } : holder;
 }
+
+/** The result of `compute`; `undefined` if it throws. */
+export function attempted<T>(compute: () => T): T | undefined {
+  try {
+    return compute();
+  } catch {
+    return undefined;
+  }
+}

@@ -1,5 +1,5 @@
 import { verdictOfError } from './delivery.ts';
-import { textOf } from './errors.ts';
+import { attempted, textOf } from './errors.ts';
 import {
   asFirstPublished,
   attribute,
@@ -174,11 +174,7 @@ export function tombstoneOfReceived(
   reason: string,
   key = keyOrIdOf(message),
 ): OutgoingMessage | undefined {
-  try {
-    return sequenceRefOf(message) && tombstoneOf(message, key, reason);
-  } catch {
-    return undefined;
-  }
+  return attempted(() => sequenceRefOf(message) && tombstoneOf(message, key, reason));
 }
 
 /** A sequence number with the `ptk-source` of its message, which its tombstone needs too. */

@@ -1,5 +1,5 @@
 import { hash as digest } from 'node:crypto';
-import { errorCodeOf, malformed } from './errors.ts';
+import { attempted, errorCodeOf, malformed } from './errors.ts';
 
 /** A received message. It has the same shape for pull and push. */
 export type Message = {
@@ -438,11 +438,7 @@ export function encodeName(name: string, what: string): string {
 
 /** `undefined` for a string that `encodeName` did not produce. */
 export function decodeName(encoded: string): string | undefined {
-  try {
-    return decodeURIComponent(encoded);
-  } catch {
-    return undefined;
-  }
+  return attempted(() => decodeURIComponent(encoded));
 }
 
 /** The consumer whose encoded name is the first part of an id. */

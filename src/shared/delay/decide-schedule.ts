@@ -1,4 +1,4 @@
-import { invalid, malformed } from '../core/errors.ts';
+import { attempted, invalid, malformed } from '../core/errors.ts';
 
 const weekdayNames = ['SUN', 'MON', 'TUE', 'WED', 'THU', 'FRI', 'SAT'];
 
@@ -40,11 +40,7 @@ const unambiguousName = /^(?:CET|EET|GMT|HST|MET|PRC|ROC|ROK|UCT|UTC|WET)$/i;
 
 /** `undefined` for a name that only a custom calendar knows. */
 function resolvedZoneOf(timeZone: string): string | undefined {
-  try {
-    return new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone;
-  } catch {
-    return undefined;
-  }
+  return attempted(() => new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions().timeZone);
 }
 
 function zoneFaultOf(timeZone: string): string | undefined {

@@ -1,4 +1,5 @@
 import type { DocumentSnapshot, Query } from '@google-cloud/firestore';
+import { attempted } from '../../core/errors.ts';
 import { attribute, keyHashOf } from '../../core/message.ts';
 import { streamIdOf } from '../../core/stream-id.ts';
 import type { Entry } from '../../outbox/decide.ts';
@@ -150,9 +151,5 @@ export async function carriedEntry(
 
 /** A counter that this version cannot read must not hide a page's other rows. */
 function readableCarried(counter: DocumentSnapshot): readonly Entry[] {
-  try {
-    return carriedIn(counter);
-  } catch {
-    return [];
-  }
+  return attempted(() => carriedIn(counter)) ?? [];
 }

@@ -1,5 +1,5 @@
 import { type DeadLetter, deadLetterWith } from '../../core/delivery.ts';
-import { errorCodeOf, malformed } from '../../core/errors.ts';
+import { attempted, errorCodeOf, malformed } from '../../core/errors.ts';
 import {
   checkedKey,
   dataFingerprintOf,
@@ -70,14 +70,6 @@ export function keyRulesOf({ key, fingerprint, defaultFingerprint }: GivenRules)
         : []),
     ],
   };
-}
-
-export function attempted<T>(compute: () => T): T | undefined {
-  try {
-    return compute();
-  } catch {
-    return undefined;
-  }
 }
 
 const ignoresAttributes = (fingerprint: Fingerprint, message: Message): boolean =>

@@ -1,10 +1,9 @@
 import canonicalize from 'canonicalize';
 import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
-import { invalid, malformed, ToolkitError, textOf } from '../../core/errors.ts';
+import { attempted, invalid, malformed, ToolkitError, textOf } from '../../core/errors.ts';
 import { describeType } from '../../core/guards.ts';
 import { isNestedDeeper } from '../../core/json.ts';
 import { checkedKey, type Message } from '../../core/message.ts';
-import { attempted } from './key-rules.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
 

@@ -1,3 +1,4 @@
+import { attempted } from '../../core/errors.ts';
 import { diverterOf, impliedPublicationOf } from '../../core/forwarded-messages.ts';
 import {
   attribute,
@@ -119,11 +120,7 @@ export function keyOfDeadLetter(
   originId: string,
   own?: KeyOf,
 ): string {
-  try {
-    return dedupKeyOf(asDelivered(deadLetter, source, originId), own);
-  } catch {
-    return '';
-  }
+  return attempted(() => dedupKeyOf(asDelivered(deadLetter, source, originId), own)) ?? '';
 }
 
 /**
