@@ -18,7 +18,7 @@ test('a finished message is nacked if only a read shows that a replay has begun'
     directive = { replay: replayAt(1_000) };
   };
   const deliver = checkingForMissedReplay(
-    { directives: { confirm } } as never,
+    { directives: { confirm }, config: {} } as never,
     { mode: 'inbox' },
     () => directive,
   )(async () => ack('old'));
