@@ -23,8 +23,8 @@ export type WorkLimit = {
 /** A delivery that is neither acked nor nacked yet. */
 export type PendingDelivery = WorkLimit & {
   readonly position: StreamPosition;
-  /** Whether each nack uses up one of the delivery attempts of a dead-letter policy. */
-  readonly isCounted?: boolean;
+  /** Set if each nack uses up one of the delivery attempts of a dead-letter policy. */
+  readonly deliveryAttempt?: number | undefined;
   settle(verdict: Verdict): void;
 };
 

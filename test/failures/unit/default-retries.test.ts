@@ -149,7 +149,10 @@ describe('a push service in which no timer or task runs stored work', () => {
         publishTime,
         attributes: { 'ptk-key': id, ...attributes },
       };
-      const event = () => receiver.event({ id, specversion: '1.0', data: { message } });
+      let deliveries = 0;
+      const counted = () => 'deadLetterPolicy' in metadata && { deliveryAttempt: ++deliveries };
+      const event = () =>
+        receiver.event({ id, specversion: '1.0', data: { message, ...counted() } });
       for (const endMs = service.nowMs() + forMs; service.nowMs() < endMs;) {
         const [sent] = await service.settled(Promise.allSettled([event()]));
         if (sent.status === 'fulfilled') return;
@@ -190,6 +193,20 @@ describe('a push service in which no timer or task runs stored work', () => {
     await push('b', at(2));
     await push('a', at(1), 20_000, 60 * minute);
     expect([[...new Set(runs)], failures()]).toEqual([['a', 'b', 'c'], 13]);
+  });
+
+  test.each([
+    [100, ['a', 'b', 'b', 'b', 'b', 'b']],
+    [5, ['a', 'b', 'b', 'b']],
+  ])('retries a parked message for half of the %i deliveries of a policy', async (most, all) => {
+    const runs: string[] = [];
+    const handle = ({ key }: { key: string }) => {
+      if (runs.push(key) < 6 && key === 'b') throw new Error('down');
+    };
+    const { push } = await receiving(handle, policyOf(most).metadata);
+    await push('b', at(2));
+    await push('a', at(1), 20_000);
+    expect(runs).toEqual(all);
   });
 
   test('acks the head of a blocked stream once it has ticks', async () => {

@@ -1,8 +1,10 @@
 import { nack, type Verdict } from '../../core/delivery.ts';
 import { waitFor } from '../../core/wait.ts';
+import { waitsInPubSub } from '../../execution/retry-plan.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import type { PendingDelivery } from '../stream-item.ts';
+import { lacksTicks } from './claim.ts';
 import type { GroupEnd } from './group.ts';
 
 /**
@@ -29,15 +31,18 @@ export function passGuard(former: Guard, { passed, guard: delivery }: GroupEnd):
 /**
  * The verdict of a guard whose stream must continue later at a parked message. The guard's
  * redelivery does that, unless nacks would make Pub/Sub dead-letter the guard: then the stream's
- * timer does.
+ * timer does. Without ticks a timer never rings, so the guard first uses half of its deliveries.
  */
 export async function continueLater(
-  { wake }: FifoLayer,
+  layer: FifoLayer,
   { delivery, verdict }: Guard,
   nacked: Verdict,
   inMs = 0,
 ): Promise<Verdict> {
-  if (!delivery.isCounted || !wake) return nacked;
+  const { wake, plan } = layer;
+  const { deliveryAttempt } = delivery;
+  if (deliveryAttempt === undefined || !wake) return nacked;
+  if (lacksTicks(layer) && waitsInPubSub(plan, 0, deliveryAttempt)) return nacked;
   return (await wake(delivery.position.stream, waitFor(inMs))) === false ? nacked : verdict;
 }
 
@@ -54,7 +59,7 @@ export async function leaveToSweep(
   const isSweep = delivery.position.seq === 0;
   if (isSweep) return verdict;
   if (wake) return (await wake(head.stream, waitFor(0))) === false ? notRun : verdict;
-  if (!delivery.isCounted) return notRun;
+  if (delivery.deliveryAttempt === undefined) return notRun;
   await store.postpone(head, clock.nowMs());
   return verdict;
 }
