@@ -2,6 +2,8 @@ import type { Activity } from '../backends/store/services.ts';
 import type { Clock } from '../core/ports.ts';
 import { bucketMs, mergedActivity, noActivity } from './decide-activity.ts';
 
+const recentTickMs = 3_600_000;
+
 export type WorkerActivity = ReturnType<typeof createWorkerActivity>;
 
 /** What one worker of a subscription has done since it last wrote its registration. */
@@ -33,6 +35,8 @@ export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
       lastTickMs = Math.floor(clock.nowMs());
     },
     hasTicked: () => lastTickMs > 0,
+    /** A single tick, such as one that an operator has sent, promises no further ones. */
+    expectsTicks: () => lastTickMs > 0 && clock.nowMs() - lastTickMs < recentTickMs,
     hasUnreported: () => open.handled + open.failed + earlier.buckets.length > 0,
     /** Removes the counts for a write. */
     take(): Activity {

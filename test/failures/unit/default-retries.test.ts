@@ -209,6 +209,16 @@ describe('a push service in which no timer or task runs stored work', () => {
     expect(runs).toEqual(all);
   });
 
+  test('retries the head of a blocked stream although it had a tick long ago', async () => {
+    let runs = 0;
+    const handle = () => (++runs < 13 ? Promise.reject(new Error('down')) : undefined);
+    const { service, ptk, push } = await receiving(handle);
+    await service.settled(ptk.tick());
+    await service.advance(hour);
+    await push('a', at(1), 20_000, 60 * minute);
+    expect(runs).toBe(13);
+  });
+
   test('acks the head of a blocked stream once it has ticks', async () => {
     const { service, ptk, push } = await receiving(() => Promise.reject(new Error('down')));
     await service.settled(ptk.tick());
