@@ -79,6 +79,7 @@ export function createRetryOwners(context: RuntimeContext, parts: DeadLetterPart
           : await serviceOf(letter);
       if (!isRunByService(letter, kind)) return undefined;
       const source = letter.message?.source ?? '';
+      if (letter.imported && registrationOf(await registry(), source)?.lacksTicks) return undefined;
       return {
         consumer,
         subscription: await currentSubscription(consumer, letter.subscription, source),

@@ -2,11 +2,15 @@ import { expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
 import { lockDeadLetter } from '../../../src/operator/dead-letters/changes.ts';
+import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
 import type { RedriveRequest } from '../../../src/operator/dead-letters/run-redrive.ts';
 import { operatorOf } from '../../../src/operator/operator.ts';
 import { choosePostgres } from '../../../src/runtime/choose-database.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
-import { letterStorePartsOf } from '../../../src/runtime/context/dead-letters.ts';
+import {
+  deadLetterPartsOf,
+  letterStorePartsOf,
+} from '../../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
 import type { DeadLetterSubscription } from '../../../src/shared/failures/redrive/subscription.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
@@ -146,6 +150,21 @@ test('a redrive publishes for a push service without ticks, which would never ru
   const { handled, fail, redrive } = await shop('receive');
   await fail(['a']);
   expect([(await redrive()).told, handled]).toEqual([['accepted'], ['a']]);
+});
+
+test('a retry publishes an imported dead letter for a push service without ticks', async () => {
+  const { ptk, runtime, letters, handled, forward } = await shop('receive');
+  await forward(['a']);
+  await importDeadLetters(await deadLetterPartsOf(runtime), {
+    deadLetters: letters,
+    topic: `projects/${ptk.projectId}/topics/dead-letters`,
+    isDeadLetterTopic: true,
+    consumerOf: () => 'billing',
+    keepMs: runtime.config.deadLetters.keepMs,
+    marks: (await runtime.store()).relayLeases,
+  });
+  await ptk.deadLetters.retry({});
+  await expect.poll(() => handled).toEqual(['a']);
 });
 
 test('a redrive leaves the retry to a push service that has had a tick', async () => {
