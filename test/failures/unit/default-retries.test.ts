@@ -209,6 +209,23 @@ describe('a push service in which no timer or task runs stored work', () => {
     expect(runs).toEqual(all);
   });
 
+  test('lets a later message retry a blocked head that has no redelivery left', async () => {
+    const done: string[] = [];
+    let isDown = true;
+    const handle = ({ key }: { key: string }) =>
+      key === 'b' && isDown ? Promise.reject(new Error('down')) : void done.push(key);
+    const { service, ptk, push } = await receiving(handle, policyOf(20).metadata);
+    await push('b', at(2));
+    await push('a', at(1), 10 * minute, 4 * hour);
+    expect(await service.settled(ptk.streams.blocked())).toHaveLength(1);
+    isDown = false;
+    await push('c', at(3));
+    expect(done).toEqual(['a']);
+    await service.advance(10 * minute);
+    await push('d', at(4));
+    expect(done).toEqual(['a', 'b', 'c', 'd']);
+  });
+
   test('retries the head of a blocked stream although it had a tick long ago', async () => {
     let runs = 0;
     const handle = () => (++runs < 13 ? Promise.reject(new Error('down')) : undefined);
