@@ -149,7 +149,10 @@ describe('a push service in which no timer or task runs stored work', () => {
         publishTime,
         attributes: { 'ptk-key': id, ...attributes },
       };
-      const event = () => receiver.event({ id, specversion: '1.0', data: { message } });
+      let deliveries = 0;
+      const counted = () => 'deadLetterPolicy' in metadata && { deliveryAttempt: ++deliveries };
+      const event = () =>
+        receiver.event({ id, specversion: '1.0', data: { message, ...counted() } });
       for (const endMs = service.nowMs() + forMs; service.nowMs() < endMs;) {
         const [sent] = await service.settled(Promise.allSettled([event()]));
         if (sent.status === 'fulfilled') return;
@@ -190,6 +193,47 @@ describe('a push service in which no timer or task runs stored work', () => {
     await push('b', at(2));
     await push('a', at(1), 20_000, 60 * minute);
     expect([[...new Set(runs)], failures()]).toEqual([['a', 'b', 'c'], 13]);
+  });
+
+  test.each([
+    [100, ['a', 'b', 'b', 'b', 'b', 'b']],
+    [5, ['a', 'b', 'b', 'b']],
+  ])('retries a parked message for half of the %i deliveries of a policy', async (most, all) => {
+    const runs: string[] = [];
+    const handle = ({ key }: { key: string }) => {
+      if (runs.push(key) < 6 && key === 'b') throw new Error('down');
+    };
+    const { push } = await receiving(handle, policyOf(most).metadata);
+    await push('b', at(2));
+    await push('a', at(1), 20_000);
+    expect(runs).toEqual(all);
+  });
+
+  test('lets a later message retry a blocked head that has no redelivery left', async () => {
+    const done: string[] = [];
+    let isDown = true;
+    const handle = ({ key }: { key: string }) =>
+      key === 'b' && isDown ? Promise.reject(new Error('down')) : void done.push(key);
+    const { service, ptk, push } = await receiving(handle, policyOf(20).metadata);
+    await push('b', at(2));
+    await push('a', at(1), 10 * minute, 4 * hour);
+    expect(await service.settled(ptk.streams.blocked())).toHaveLength(1);
+    isDown = false;
+    await push('c', at(3));
+    expect(done).toEqual(['a']);
+    await service.advance(10 * minute);
+    await push('d', at(4));
+    expect(done).toEqual(['a', 'b', 'c', 'd']);
+  });
+
+  test('retries the head of a blocked stream although it had a tick long ago', async () => {
+    let runs = 0;
+    const handle = () => (++runs < 13 ? Promise.reject(new Error('down')) : undefined);
+    const { service, ptk, push } = await receiving(handle);
+    await service.settled(ptk.tick());
+    await service.advance(hour);
+    await push('a', at(1), 20_000, 60 * minute);
+    expect(runs).toBe(13);
   });
 
   test('acks the head of a blocked stream once it has ticks', async () => {
