@@ -43,6 +43,8 @@ const acceptedIdOf = (id: string, key: string, fingerprint: string): string =>
 
 /** The key by which a tool finds a record. For an accepted conflict, that is its idempotency key. */
 export function lookUpKeyOf(id: string, { key, fingerprint }: DedupRecord): string {
+  // Tools list records without validating them.
+  if (!fingerprint) return key;
   const accepted = acceptedKeyOf(key, fingerprint);
   return id.includes(`~${hash(accepted)}`) ? accepted : key;
 }
