@@ -204,7 +204,7 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 3,
   }),
   outage: scenario({
-    planOf: (seed) => withOutageAim(outagePlanOf(seed)),
+    planOf: (seed, release) => withOutageAim(outagePlanOf(seed), release !== undefined),
     simulate: simulateOutage,
     promises: outagePromises,
     situations: outageSituations,

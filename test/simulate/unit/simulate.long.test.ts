@@ -98,6 +98,9 @@ const seeds = (from: number, count: number) =>
  * 7960233124: a frozen publisher derives the origin of its counter from the epoch.
  * 7300000118: an operator skips a number before a rolled-back message, which the check must allow.
  * 7010425663: a frozen publisher repeats its call after a cancellation, which the check must allow.
+ * 7013200473: a commit is in transit during a restore, which the check must allow.
+ * 9003300111: a batch's message is claimed just before an outage, which the check must allow.
+ * 52800492: Pub/Sub loses the nack of a service that nothing wakes.
  * 6480116619: a worker stores a dead letter again just after a redrive has closed it.
  * 6000001271, 6000001501: a duplicate stores a conflict again while or after a redrive accepts it.
  * 6000002204: a worker freezes between its handler and its dedup record until a replay has begun.
@@ -119,7 +122,8 @@ const rare = [
   7_000_252_254, 7_000_255_625, 7_000_501_651, 7_000_502_175, 2_005_446, 2_009_416, 7_000_506_718,
   2_015_523, 2_017_351, 6_000_000_504, 8_000_000_462, 8_000_004_371, 8_000_000_842, 8_000_001_744,
   8_000_003_020, 3_998_420_613, 7_999_605_818, 8_074_318_743, 594_550_369, 594_553_564, 594_554_165,
-  7_171_847_596, 8_307_014_370, 2_456_108_372, 7_300_000_118, 7_010_425_663,
+  7_171_847_596, 8_307_014_370, 2_456_108_372, 7_300_000_118, 7_013_200_473, 9_003_300_111,
+  52_800_492, 7_010_425_663,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {

@@ -32,6 +32,8 @@ export const exceptions = {
   renamedStream: 'A stream that changes its name in a restore overtakes rolled-back messages',
   skipAfterRestore: 'A rolled-back message runs late if an operator skips the number before it',
   publishAfterCancel: 'A publisher that repeats its call after a cancellation sends a new message',
+  commitAcrossRestore:
+    'A message whose numbering is in transit during a restore becomes a dead letter',
   recurringKey: 'A key that recurs after a confirmed restore becomes a dead letter',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',
@@ -71,6 +73,7 @@ export const exceptions = {
   crashWithoutSlot: 'After a crash, a message waits for a slot',
   killBeforeStoring:
     'The dead-letter policy takes a message whose worker is killed before it can store it',
+  claimBeforeOutage: 'A message that was claimed just before an outage can be nacked once',
   lastDeliveryInOutage:
     'In an outage, the dead-letter policy takes a message that its worker cannot keep',
 } as const;

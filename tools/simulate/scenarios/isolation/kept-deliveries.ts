@@ -1,3 +1,4 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
 import { lifeOf, meetsOutage, neverMs, runsOf } from './history.ts';
 import type { Outcome } from './outcome.ts';
@@ -10,11 +11,18 @@ import type { Outcome } from './outcome.ts';
 export function checkKeptDeliveries(outcome: Outcome): Checked {
   const { items, setup } = outcome.plan;
   const isCharged = setup.delivery === 'pull' && setup.maxDeliveryAttempts !== undefined;
+  const mayBeClaimed = (atMs: number, attempt: number) =>
+    excused(
+      'claimBeforeOutage',
+      attempt !== setup.maxDeliveryAttempts &&
+        !meetsOutage(outcome, { fromMs: atMs, untilMs: atMs }),
+    );
   const ended = items
     .filter(({ stream, orderingKey }) => isCharged && !stream && !orderingKey)
     .flatMap((item) =>
-      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, end }) =>
+      (outcome.deliveries.get(item.id) ?? []).flatMap(({ machine, beganAtMs, end }, index) =>
         end &&
+        !mayBeClaimed(beganAtMs, index + 1) &&
         end.atMs < (lifeOf(outcome, machine)?.closingAtMs ?? neverMs) &&
         meetsOutage(outcome, { fromMs: end.atMs, untilMs: end.atMs })
           ? [{ item, ...end }]

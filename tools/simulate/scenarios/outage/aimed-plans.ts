@@ -83,8 +83,8 @@ const rewindOfBlocked = (plan: Plan): Plan =>
     })),
   );
 
-/** Replaces three plans in a hundred. */
-export function withAim(plan: Plan): Plan {
-  const aims = [pauseWhileIdle, lateListeners, rewindOfBlocked];
+/** Replaces three plans in a hundred. The previous release misses a replay if its listener is late. */
+export function withAim(plan: Plan, isMixed: boolean): Plan {
+  const aims = [pauseWhileIdle, isMixed ? undefined : lateListeners, rewindOfBlocked];
   return aims[choicesOf(plan.seed, 'aim').below(100)]?.(plan) ?? plan;
 }

@@ -32,9 +32,11 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
   const hasLateTask = ({ beganAtMs, untilMs = 0 }: retries.Run) =>
     beganAtMs < plan.troubledMs ||
     outcome.lateWakeUpsMs.some((atMs) => Math.abs(atMs - untilMs) < 1_500);
+  // Pub/Sub waits for the ack deadline, which equals the lease, if a nack does not reach it.
+  const lostNackMs = plan.broker.lostAck > 0 ? plan.setup.leaseMs : 0;
   const wakeDelayMs = (run: retries.Run) =>
     !plan.setup.hasWakeUps
-      ? redeliveryMs
+      ? redeliveryMs + lostNackMs
       : plan.broker.detour > 0 && hasLateTask(run)
         ? lateTaskMs
         : 0;

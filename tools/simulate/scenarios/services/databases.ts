@@ -1,12 +1,13 @@
 import { basename } from 'node:path';
-import { decodeName, encodeName } from '../../../../src/shared/core/message.ts';
+import { decodeName, encodeName, streamSourceOf } from '../../../../src/shared/core/message.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import type { Cursor } from '../../../../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
-import { originOfEpoch } from '../../../../src/shared/outbox/decide-source.ts';
+import { originOfEpoch, stampMs } from '../../../../src/shared/outbox/decide-source.ts';
 import { effectsCollection } from '../../checks/exactly-once.ts';
 import type { Stage } from '../../engine/environment.ts';
 import { createDocuments, documentsClient } from '../../fakes/firestore.ts';
+import { startMs } from '../basic/plan.ts';
 import type { Expiry, Numbering } from './outcome.ts';
 import { day, type ServiceName, serviceNames } from './plan.ts';
 import type { World } from './run.ts';
@@ -73,7 +74,8 @@ function watchPublisher(world: World, service: ServiceName): void {
       if (!item) return;
       tell(() => `${service} numbers ${item.id} as ${seq} of ${stream} in epoch ${epoch}`);
       const line = `${item.stream} on ${item.topic} from ${service} ${database.wipes}`;
-      const place = { stream, epoch, seq, atMs: sinceMs() };
+      const stamp = streamSourceOf(message)?.stamp ?? Number.POSITIVE_INFINITY;
+      const place = { stream, epoch, seq, atMs: sinceMs(), stampedAtMs: stampMs(stamp) - startMs };
       seen.numberings.push({ item, key, line, ...place, isRolledBack: false, publications: [] });
     },
   });

@@ -32,6 +32,13 @@ function isExempt(
   return excused('recurringKey', isResumed || confirmedAtMs.some((ms) => ms <= letter.atMs));
 }
 
+/** Such a commit succeeds on the restored counter, but its stamp is older than the rolled-back ones. */
+function crossesRestore({ plan }: Outcome, numbering: Numbering, letter: Letter | undefined) {
+  const { atMs: restoredAtMs = 0 } = plan.setup.restore ?? {};
+  const isInTransit = numbering.stampedAtMs < restoredAtMs && restoredAtMs < numbering.atMs;
+  return excused('commitAcrossRestore', isInTransit && letter?.reason === 'sequenceReused');
+}
+
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {
   const { item, publications, stream, epoch, seq, isRolledBack } = numbering;
   const turn = outcome.effects.findIndex(
@@ -54,7 +61,8 @@ function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber):
         (one.action === 'reset' ||
           (one.action === 'skip' && one.seq === seq && (one.epoch ?? epoch) === epoch)),
     );
-  const mayBeUnhandled = !effect && isExempt(outcome, numbering, letter);
+  const mayBeUnhandled =
+    !effect && (isExempt(outcome, numbering, letter) || crossesRestore(outcome, numbering, letter));
   const predates = !hasArrived && publications.length > 0 && subscriber.late !== undefined;
   return {
     ...numbering,

@@ -17,6 +17,8 @@ export type Numbering = {
   readonly epoch: number;
   readonly seq: number;
   readonly atMs: number;
+  /** When its publisher prepared the commit, by the publisher's clock. */
+  readonly stampedAtMs: number;
   /** Whether a restore or a wipe has removed the numbering from the database. */
   isRolledBack: boolean;
   /** Each time that the message, or its tombstone, reached the topic. */
