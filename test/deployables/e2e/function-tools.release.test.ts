@@ -105,7 +105,12 @@ test("a redrive runs a function's refused message as a retry, and its copy stays
   const { publish, keys, sweep } = await route((_, earlier) => (earlier === 0 ? 422 : 204));
   await publish('refused', {}, 'order');
   await expect.poll(() => backlog('billing')).toBe(0);
-  const [, output] = await command('redrive', '--subscription', letters, '--as', 'accept-new');
+  // Without sweeps, nothing would run the retry.
+  await sweep();
+  const redrive = (...flags: string[]) =>
+    command('redrive', '--subscription', letters, '--as', 'accept-new', ...flags);
+  await expect.poll(async () => (await redrive('--dry-run'))[1]).toContain('as a retry');
+  const [, output] = await redrive();
   expect(output).toMatch(/as a retry in billing.*"accepted":1,"kept":0,"left":0/s);
   expect(backlog(letters)).toBeGreaterThan(0);
   await expect.poll(async () => (await sweep()) && backlog(letters)).toBe(0);
