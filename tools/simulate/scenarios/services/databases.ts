@@ -74,7 +74,7 @@ function watchPublisher(world: World, service: ServiceName): void {
       if (!item) return;
       tell(() => `${service} numbers ${item.id} as ${seq} of ${stream} in epoch ${epoch}`);
       const line = `${item.stream} on ${item.topic} from ${service} ${database.wipes}`;
-      const stamp = streamSourceOf(message)?.stamp ?? Number.POSITIVE_INFINITY;
+      const stamp = (message && streamSourceOf(message)?.stamp) || Number.POSITIVE_INFINITY;
       const place = { stream, epoch, seq, atMs: sinceMs(), stampedAtMs: stampMs(stamp) - startMs };
       seen.numberings.push({ item, key, line, ...place, isRolledBack: false, publications: [] });
     },
