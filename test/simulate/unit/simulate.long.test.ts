@@ -143,6 +143,8 @@ test.each([
   ['a third message of a key makes its first a conflict', 6_000_002_523],
   ['an owner of retries steps down behind a dead process', 736_325],
   ['a stream fails on both versions in turn', 41_701_310],
+  ['a fault keeps a worker from recording an effect', 6_007_987_529],
+  ['a worker of that release cannot read the directives', 10_001_996_886],
 ])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);

@@ -51,8 +51,16 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
   );
   const isKnownToFail = (id: string, { beganAtMs }: Call) =>
     failures.get(id)?.some(({ call }) => call.beganAtMs < beganAtMs);
+  // A stream whose worker was killed runs again like a first attempt, even after earlier failures.
+  const inStreams = new Set(plan.items.flatMap(({ id, stream }) => (stream ? [id] : [])));
+  const followsKill = (id: string, { beganAtMs }: Call) => {
+    const before = outcome.runsById.get(id)?.findLast(({ call }) => call.beganAtMs < beganAtMs);
+    return inStreams.has(id) && before !== undefined && before.call.endedAtMs === undefined;
+  };
   const isFirstAttempt = (id: string, call: Call) =>
-    ofBatches.has(call) || !isKnownToFail(id, call);
+    ofBatches.has(call) ||
+    !isKnownToFail(id, call) ||
+    excused('streamAfterKill', followsKill(id, call));
   return calls.filter((call) =>
     call.ids.some((id) => !backlog.has(id) && isFirstAttempt(id, call)),
   );

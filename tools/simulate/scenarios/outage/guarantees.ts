@@ -2,6 +2,8 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { hasNoCopies, isCalm } from '../../engine/fault-plan.ts';
+import type { Machine } from '../../engine/machine.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { commandOf, type Effect, effectsOf, type Outcome, type Run } from './outcome.ts';
 import { type Act, healthyAtMs, type Item } from './plan.ts';
@@ -130,11 +132,29 @@ const recovered = (aim: Outcome['plan']['setup']['aim'], outcome: Outcome) =>
     ? together(onceEach(outcome), inOrder(outcome), nothingLeft(outcome))
     : together();
 
+/** Whether a worker of the previous release failed to read the directives, and so kept its last copy. */
+export const keptStaleCopy = (
+  { library, badCalls }: Machine,
+  fromMs: number,
+  untilMs: number,
+): boolean =>
+  excused(
+    'staleInPreviousRelease',
+    library !== currentLibrary &&
+      badCalls.some(
+        ({ what, atMs }) =>
+          what.includes('ptk-directives') &&
+          atMs - startMs >= fromMs - 2 * effectiveMs &&
+          atMs - startMs <= untilMs,
+      ),
+  );
+
 /** Whether a worker may have begun a run without knowing of a command. */
 export const mayNotHaveKnown = ({
   machine,
   beganAtMs,
 }: Pick<Run, 'machine' | 'beganAtMs'>): boolean =>
+  keptStaleCopy(machine, beganAtMs, beganAtMs) ||
   excused(
     'frozenBeforeStart',
     machine.thaws.some(

@@ -21,7 +21,11 @@ const settledMs = 2_000;
 /** The calls that store, mark or close a dead letter begin within this time of each other. */
 const callsMs = 10_000;
 
-const isSettled = (look: Look, { atMs }: Commit): boolean => look.atMs - atMs >= settledMs;
+/** Without a transaction, a fault can keep a worker from recording an effect (docs/guarantees.md). */
+const isSettled = ({ plan }: Outcome, look: Look, { atMs, beganAtMs, machine }: Commit): boolean =>
+  look.atMs - atMs >= settledMs &&
+  (plan.setup.transaction ||
+    !excused('unrecordedEffect', wasTroubled(machine, beganAtMs, look.atMs)));
 
 const commitsBy = ({ effects }: Outcome, id: string, atMs: number): Commit[] =>
   about(effects, id).filter((commit) => commit.atMs <= atMs);
@@ -29,7 +33,7 @@ const commitsBy = ({ effects }: Outcome, id: string, atMs: number): Commit[] =>
 /** Whether a message has committed, and has not become a dead letter in a later replay. */
 function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
   const commit = commitsBy(outcome, item.id, look.atMs).at(-1);
-  if (!commit || !isSettled(look, commit)) return false;
+  if (!commit || !isSettled(outcome, look, commit)) return false;
   const deaths = about(outcome.letters, item.id).filter(
     ({ state, atMs }) => state === 'dead' && atMs <= look.atMs,
   );
@@ -45,7 +49,11 @@ function isHandled(outcome: Outcome, look: Look, item: Item): boolean {
  * The dead letter of a handled message can stay listed if it was imported, or if a worker was
  * killed, was frozen or could not reach the database (docs/reference/failures.md).
  */
-function mayStayListed(outcome: Outcome, look: Look, { letterId, id }: ShownLetter): boolean {
+function mayStayListed(
+  outcome: Outcome,
+  look: Look,
+  { letterId, id, reason }: ShownLetter,
+): boolean {
   const changes = outcome.letters.filter(
     (one) => one.letterId === letterId && one.atMs <= look.atMs,
   );
@@ -54,6 +62,10 @@ function mayStayListed(outcome: Outcome, look: Look, { letterId, id }: ShownLett
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
+      excused(
+        'importedLetterStays',
+        reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
+      ) ||
       excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
       excused(
         'letterStoredLate',
