@@ -4,7 +4,7 @@ import { waitsInPubSub } from '../../execution/retry-plan.ts';
 import type { FifoLayer } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
 import type { PendingDelivery } from '../stream-item.ts';
-import { lacksTicks } from './claim.ts';
+import { retriesByRedelivery } from './claim.ts';
 import type { GroupEnd } from './group.ts';
 
 /**
@@ -42,7 +42,7 @@ export async function continueLater(
   const { wake, plan } = layer;
   const { deliveryAttempt } = delivery;
   if (deliveryAttempt === undefined || !wake) return nacked;
-  if (lacksTicks(layer) && waitsInPubSub(plan, 0, deliveryAttempt)) return nacked;
+  if (retriesByRedelivery(layer) && waitsInPubSub(plan, 0, deliveryAttempt)) return nacked;
   return (await wake(delivery.position.stream, waitFor(inMs))) === false ? nacked : verdict;
 }
 
