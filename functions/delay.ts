@@ -9,8 +9,8 @@ import { type HttpFunction, httpFunction } from './http.ts';
 import type { PushService } from './push-service.ts';
 
 /**
- * Turns messages with a due time into tasks. `/relay` creates the tasks that crashed publishers did
- * not create.
+ * Turns messages with a due time into tasks. `/relay` releases the messages that no task has
+ * released.
  * @param onInput called with the topic of each message; it must not reject
  */
 export async function delayService<Transaction>(
@@ -20,7 +20,12 @@ export async function delayService<Transaction>(
   return {
     push: await openDelayReceiver(runtime, onInput),
     isReady: runtime.isReady,
-    commands: { '/relay': async () => ({ tasks: await runtime.createMissingTasks() }) },
+    commands: {
+      async '/relay'() {
+        const { done, failed } = await runtime.releaseDue().finally(runtime.registration.renewed);
+        return { published: done, failed };
+      },
+    },
   };
 }
 

@@ -9,7 +9,7 @@ import type { PushService } from './push-service.ts';
 import { loadSink } from './sink.ts';
 import { type Configured, consumerOf, type LoadedSink, sinkService } from './sink-service.ts';
 
-/** Runs the sink in order and once. `/relay` publishes what crashed publishers left. */
+/** Runs the sink in order and once. `/relay` publishes what crashed publishers left, and delayed messages that are due. */
 export async function fifoService<Transaction>(
   runtime: Runtime<Transaction>,
   sink: LoadedSink,

@@ -1,13 +1,13 @@
-import type { BackgroundPass } from '../runtime/background/background.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { logFailure } from '../shared/core/log-failure.ts';
 import type { Environment } from '../shared/core/options.ts';
+import type { RelayPass } from '../shared/outbox/relay.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
 
 /**
- * Publishes the outbox entries that transactions and crashed publishers left, and creates missing
- * tasks. On Postgres, also releases the delayed messages that wait in the database. Prints each
+ * Publishes the outbox entries that transactions and crashed publishers left, and releases the
+ * delayed messages that are due. Prints each
  * pass that did something. On SIGTERM or SIGINT, finishes the work in flight and releases its
  * streams.
  *
@@ -21,19 +21,17 @@ export async function runRelay(
 ): Promise<number> {
   const { once, json, 'allow-project': allowed } = call.flags;
   const config = await commandConfig('relay', call, environment);
-  const report = (pass: BackgroundPass) =>
-    print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
+  const report = (pass: RelayPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   const relay = async (runtime: OpenRuntime) => {
-    const { pubsub, relayOnce, runBackground, delays, projectGuard, log } = runtime;
+    const { pubsub, relayOnce, runBackground, projectGuard, log } = runtime;
     // Load the Pub/Sub client before relaying starts. Loading blocks the process, so with little
     // CPU the relay's first database calls would time out.
     await pubsub();
     if (allowed.length > 0) await projectGuard.allow(allowed);
     if (once) {
       const pass = await (await relayOnce())({ signal: new AbortController().signal });
-      const { done, failed } = await (await delays.storedSource()).runDue();
-      report({ ...pass, published: pass.published + done, failed: pass.failed + failed });
-      return pass.failed + failed + (pass.tasks?.failed ?? 0) > 0 ? 1 : 0;
+      report(pass);
+      return pass.failed > 0 ? 1 : 0;
     }
     // Record since when this project has used the database, which helps to detect a copied
     // database. Services do so when they register, but a relay does not register.
@@ -51,5 +49,5 @@ export async function runRelay(
   return withRuntime(config, relay, 'wait');
 }
 
-const lineOf = ({ published, failed, dead, streams, tasks }: BackgroundPass): string =>
-  `published ${published}, failed ${failed}, dead ${dead}, of ${streams} streams${tasks ? `; tasks created ${tasks.created}, failed ${tasks.failed}` : ''}`;
+const lineOf = ({ published, failed, dead, streams }: RelayPass): string =>
+  `published ${published}, failed ${failed}, dead ${dead}, of ${streams} streams`;

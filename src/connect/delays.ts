@@ -6,9 +6,15 @@ import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
 import { refuseInsideTransaction } from '../shared/core/open-transaction.ts';
 import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
-import type { CheckedDelays, Delayed } from '../shared/delay/client.ts';
-import { unmatchedCall, wasScheduled } from '../shared/delay/decide-id-warnings.ts';
-import { createKeyedSchedules } from '../shared/delay/keyed-schedules.ts';
+import { withStoreTimeouts } from '../shared/core/time.ts';
+import {
+  type CheckedDelays,
+  type Delayed,
+  recurrenceOf,
+  type Schedule,
+} from '../shared/delay/client.ts';
+import { isActive, timesOf } from '../shared/delay/decide.ts';
+import { missingScheduleId } from '../shared/delay/decide-ids.ts';
 import type { Toolkit } from './api.ts';
 import { cancelTransactionIn, checkedRecurrence, checkedState, dueTimeIn } from './options.ts';
 
@@ -28,49 +34,49 @@ export function delayCallsOf<Transaction>(runtime: Runtime<Transaction>): DelayC
 }
 
 function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transaction> {
-  const { config, delays: parts, forwarding, log, resources, system, whileOpen } = runtime;
-  const { idWarnings } = parts;
-  const scheduleByKey = createKeyedSchedules(log, idWarnings);
-  const warnAbout = (delayId: string, warning: string | undefined) => {
-    if (warning) log.warn({ delayId }, warning);
-  };
+  const { config, delays: parts, forwarding, resources, system, whileOpen } = runtime;
   const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> =>
     whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
-  const warnAfterCancel = async (id: string) =>
-    warnAbout(id, await idWarnings.afterCancel(id, unmatchedCall));
-  const cancelNow = async (id: string) => {
-    const { outcome } = await (await parts.client()).cancelSeen(id, { generation: undefined });
-    await warnAfterCancel(id);
-    return outcome === 'cancelled' ? outcome : 'tooLate';
+
+  /** The waiting schedules that the same call has stored while it needed no id. */
+  const storedWithoutId = async (target: string, key: string | undefined, schedule: Schedule) => {
+    const queries = withStoreTimeouts(
+      (await runtime.store()).inspect.begin(),
+      system.clock,
+      10_000,
+    );
+    const rows =
+      key === undefined
+        ? (await queries.delaysOfTopic([target], 1_000)).rows
+        : await queries.delaysOfKey(key, 100);
+    const schedules = rows.filter(
+      (row) => row.recurrence && row.target === target && isActive(row),
+    );
+    const wanted = recurrenceOf(schedule);
+    const same = schedules.filter(
+      ({ recurrence }) => recurrence && wanted && timesOf(recurrence) === timesOf(wanted),
+    );
+    // With a key, a call for other times has replaced the schedule.
+    return key === undefined || same.length > 0 ? same : schedules;
   };
-  const cancelWithin = async (transaction: Transaction, id: string) => {
-    const { outcome, before } = await runtime.cancelWithin(transaction, id);
-    // The usual cancellation holds no locks during a search for other ids.
-    if (!wasScheduled(before) || before.recurrence) await warnAfterCancel(id);
-    return outcome;
-  };
+
   return {
     cancel: (id: string, how?: unknown) =>
       whileOpen(() => {
         const transaction = cancelTransactionIn<Transaction>(how);
         if (transaction === undefined) refuseInsideTransaction('delays.cancel');
-        if (!transaction) return cancelNow(id);
-        return resolvingRollback(cancelWithin(transaction, id), () => 'cancelled' as const);
+        if (!transaction)
+          return parts.client().then(async (delays) => (await delays.cancel(id)).outcome);
+        return resolvingRollback(runtime.cancelWithin(transaction, id), () => 'cancelled' as const);
       }),
     async reschedule(id, when) {
       const instant = dueTimeIn(when, system.clock.nowMs());
-      return on(async (delays) => {
-        const { outcome } = await delays.reschedule(id, instant);
-        if (outcome === 'unknown' || outcome === 'cancelled')
-          warnAbout(id, await idWarnings.afterMiss(id));
-        return outcome;
-      });
+      return on(async (delays) => (await delays.reschedule(id, instant)).outcome);
     },
     get: (id) =>
       on(async (delays) => {
         const delayed = await delays.get(id);
-        if (!wasScheduled(delayed)) warnAbout(id, await idWarnings.afterMiss(id));
         return delayed && dated(delayed);
       }),
     async *list(given) {
@@ -96,14 +102,16 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transa
       const draft = forwarding.cleaned(copy, topic, message);
       const key = draft.key ?? draft.attributes?.[attribute.key];
       const schedule = checkedRecurrence(when);
-      const recurrence = { ...schedule, ...(id !== undefined && { id }) };
+      const target = fullTopicName(topic, config.projectId);
+      if (id === undefined)
+        throw missingScheduleId(
+          await whileOpen(() => storedWithoutId(target, key, schedule)),
+          defaultDelayId(topic, key ?? 'NAME'),
+        );
       return on(async (delays) => {
         await parts.checkRelease();
         await resources.topic(topic, 'publish');
-        const targeted = { ...draft, target: fullTopicName(topic, config.projectId) };
-        if (id !== undefined || key === undefined)
-          return dated(await delays.schedule(targeted, recurrence));
-        return dated(await scheduleByKey(delays, defaultDelayId(topic, key), targeted, recurrence));
+        return dated(await delays.schedule({ ...draft, target }, { ...schedule, id }));
       });
     },
   };

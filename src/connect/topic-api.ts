@@ -38,8 +38,10 @@ export type TopicMessageOptions = Omit<Outgoing, 'json' | 'text' | 'data'>;
 export type TopicPublishOptions<Transaction> = TopicMessageOptions & PublishWithin<Transaction>;
 
 /** The times of a schedule, and the fields of its message. `key` overrides the topic's function. */
-export type TopicScheduleOptions = Omit<TopicMessageOptions, 'stream' | 'delayMs' | 'deliverAt'> &
-  (
+export type TopicScheduleOptions = Omit<
+  TopicMessageOptions,
+  'stream' | 'delayMs' | 'deliverAt' | 'id'
+> & { readonly id: string } & (
     | {
         readonly cron: string;
         readonly timeZone?: string | undefined;

@@ -119,7 +119,11 @@ export function topicCallOf<Transaction>(
           "the topic's stream function gives this value a stream, but a recurring message would repeat its sequence number; return undefined from that function, or schedule through a ptk.topic without it",
         );
       // `schedule` checks that the options have one kind of recurrence.
-      return schedule(name, message, { cron, timeZone, everyMs } as Recurrence);
+      return schedule(
+        name,
+        message as typeof message & { id: string },
+        { cron, timeZone, everyMs } as Recurrence,
+      );
     };
     const calls = {
       schedule: (value: unknown, options: TopicScheduleOptions) =>

@@ -7,6 +7,7 @@ import type { ConsumerStream } from '../shared/backends/store/inspection.ts';
 import type { Message } from '../shared/core/message.ts';
 import type { GaugeValue, Stored } from '../shared/core/ports.ts';
 import type { CheckedDelays } from '../shared/delay/client.ts';
+import { keyAsIdText } from '../shared/delay/decide-ids.ts';
 import type { DeadLetterSelection } from '../shared/failures/dead-letters/filter.ts';
 import type { DeadLetterRow } from '../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterInfo } from '../shared/failures/redrive/parse.ts';
@@ -268,8 +269,8 @@ export interface Operator {
     entries(): Promise<CheckedDelays>;
     /** Why no task may be created for a delayed message, or without `id` for the earliest ones. */
     queueMismatch(id?: string): Promise<string | undefined>;
-    /** Warnings about messages that have the same key as a given id. */
-    readonly idWarnings: RuntimeDelays<unknown>['idWarnings'];
+    /** The ids to use instead of an unknown id that is the key of waiting messages, as a sentence. */
+    keyAsId(id: string): Promise<string | undefined>;
   };
 
   /** The steps after a restore of the database. Each is safe to repeat. */
@@ -294,8 +295,7 @@ export interface Operator {
 
 /** What an operator uses of a runtime. Only the commands that list or pull call `pubsub`. */
 export type OperatorParts = RuntimeContext & {
-  readonly delays: WakeDelays &
-    Pick<RuntimeDelays<unknown>, 'services' | 'commands' | 'entries' | 'idWarnings'>;
+  readonly delays: WakeDelays & Pick<RuntimeDelays<unknown>, 'services' | 'commands' | 'entries'>;
   readonly subscriptions: ReadonlySet<RunningSubscription>;
   pubsub(): Promise<PubSub>;
 };
@@ -393,7 +393,8 @@ export function operatorOf(runtime: OperatorParts): Operator {
       commands: delays.commands,
       entries: delays.entries,
       queueMismatch: (id) => queueMismatch(runtime, id),
-      idWarnings: delays.idWarnings,
+      keyAsId: async (id) =>
+        keyAsIdText((await (await runtime.store()).delays.waitingWithKey?.(id)) ?? []),
     },
     restore: {
       subscriptions: () => subscriptionsToSeek(runtime),

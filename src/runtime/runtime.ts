@@ -4,11 +4,11 @@ import { shortName } from '../shared/core/names.ts';
 import { refuseInsideTransaction } from '../shared/core/open-transaction.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { createTimerGroup } from '../shared/core/time.ts';
-import type { DelayRecord } from '../shared/delay/ledger.ts';
-import type { TasksPass } from '../shared/delay/missing-tasks.ts';
+import type { CancelOutcome } from '../shared/delay/decide.ts';
 import type { UserHandler } from '../shared/execution/executor.ts';
+import type { DueResult } from '../shared/execution/scheduling/due-source.ts';
 import type { RelayPass } from '../shared/outbox/relay.ts';
-import { type BackgroundPass, createBackground } from './background/background.ts';
+import { createBackground } from './background/background.ts';
 import { createGauges, type ReadGauges } from './background/gauges.ts';
 import { type Tick, tick, workHandlerOf } from './background/tick.ts';
 import type { Config } from './config/config.ts';
@@ -58,14 +58,8 @@ interface Publishing<Transaction> {
   transaction<T>(work: (transaction: Transaction) => T | Promise<T>): Promise<T>;
   /** Schedules, changes and releases delayed messages. */
   readonly delays: RuntimeDelays<Transaction>;
-  /** Cancels a delayed message in a transaction. `before` is its entry until then. */
-  cancelWithin(
-    transaction: Transaction,
-    id: string,
-  ): Promise<{
-    readonly outcome: 'cancelled' | 'tooLate';
-    readonly before: DelayRecord | undefined;
-  }>;
+  /** Cancels a delayed message in a transaction. */
+  cancelWithin(transaction: Transaction, id: string): Promise<CancelOutcome>;
   /** Waits for the calls in flight, and finishes what this process wrote. */
   flush(): Promise<void>;
 }
@@ -94,9 +88,9 @@ interface BackgroundWork {
   /** Opens a relay with its own settings. Each call of the result makes one pass. */
   relayOnce(
     tuning?: Environment,
-  ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<BackgroundPass>>;
-  /** Makes one pass that creates the missing tasks of delayed messages. */
-  createMissingTasks(): Promise<TasksPass>;
+  ): Promise<(how?: { readonly signal?: AbortSignal }) => Promise<RelayPass>>;
+  /** Makes one pass that releases the delayed messages that are due. */
+  releaseDue(): Promise<DueResult>;
   /** Makes one pass of all background work, for a process without timers. */
   tick(): Promise<Tick>;
   /** Answers a schedule's request with a tick. */
@@ -142,8 +136,11 @@ export function createRuntime<Transaction>(
     log: name === '' ? log : withFields(log, { subscription: shortName(name) }),
   });
   const receivers = new Set<RunningReceiver>();
-  const delays = createRuntimeDelays(context, async (wakeUp) =>
-    [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
+  const delays: RuntimeDelays<Transaction> = createRuntimeDelays(
+    context,
+    async (wakeUp) =>
+      [...receivers].find(({ name }) => shortName(name) === wakeUp.subscription)?.wake(wakeUp),
+    (id, generation) => publishing.cancelOwing(id, generation),
   );
   const subscriptions = new Set<RunningSubscription>();
   let readGauges: ReadGauges = () => Promise.reject(new Error('reportGauges was not called'));
@@ -151,12 +148,7 @@ export function createRuntime<Transaction>(
   const background = createBackground(context, delays, subscriptions, gauges.source);
   const platform = createPlatform(context, receivers, background.setTimers);
   const commits = createCommitPublisher(context, { ...background, ...platform });
-  const publishing = createPublishing(
-    context,
-    background.start,
-    delays.transactional,
-    commits.written,
-  );
+  const publishing = createPublishing(context, background, delays.forPublish, commits.written);
   const callers = createCallers(context);
   const closeCalled = new AbortController();
   const runningHooks = new Set<Promise<unknown>>();
@@ -292,7 +284,7 @@ export function createRuntime<Transaction>(
       beforeAnswer: () => Promise.all(runningHooks).then(commits.ended),
     });
     receivers.add(running);
-    context.dueWork.isRun = true;
+    context.dueWork.hasReceiver = true;
     const controls = added(running, subscription, 'push');
     await platform.receives(subscription);
     return { running, controls };
@@ -315,7 +307,7 @@ export function createRuntime<Transaction>(
     whileOpen,
     subscriptions,
     relayOnce: background.relayOnce,
-    createMissingTasks: background.createTasks,
+    releaseDue: () => background.releaseDue(),
     async flush() {
       checkOpen();
       await background.flush(Promise.allSettled([...inFlight]).then(publishing.flush));

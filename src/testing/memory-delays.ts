@@ -33,6 +33,10 @@ export function memoryDelayLedger(clock: Pick<Clock, 'nowMs'>): DelayLedger {
       const found = await entries(state);
       return found.filter((entry) => !after || compared(pageOf(entry), after) > 0).slice(0, limit);
     },
+    waitingWithKey: async (key) =>
+      [...(await entries('pending')), ...(await entries('releasing'))]
+        .map(({ stored }) => stored.record)
+        .filter((record) => record.key === key),
     async count(state, dueBeforeMs = Number.POSITIVE_INFINITY) {
       return (await entries(state)).filter(({ stored }) => stored.record.dueAtMs < dueBeforeMs)
         .length;

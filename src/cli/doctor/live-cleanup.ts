@@ -6,8 +6,7 @@ import { shortName } from '../../shared/core/names.ts';
 import type { TaskName } from '../../shared/core/ports.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { taskNamesOf } from '../../shared/delay/entries.ts';
-import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
-import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
+import { hasTask, ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { statusOf, told } from './ask.ts';
 import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
@@ -67,7 +66,7 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
   // A task that is stored in the database needs no wait here: a worker that has begun it has
   // already claimed the message's record, or does so within `graceMs`.
-  if (isStoredQueue(queue)) return true;
+  if (!hasTask({ queue })) return true;
   const { clock } = system;
   const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
   for (

@@ -45,12 +45,12 @@ export function createProbes(
   const names = namesOf(run);
   const {
     postgres,
-    delays: { storesTasks },
+    delays: { needsNoTask },
   } = live.runtime.config;
   // An emulator has no App Engine app to handle the tasks of delayed messages, so this process
   // handles them itself, as `connect` does.
   const standsIn =
-    !storesTasks &&
+    !needsNoTask &&
     place.emulators.tasks !== undefined &&
     settings.RELEASE_URL === '' &&
     settings.RELEASE_SERVICE === '';
@@ -262,7 +262,7 @@ export function createProbes(
       await send(names.delayed, { id: names.delayed, delayMs });
       requireTask(names.delayed);
       hasCreatedTask = true;
-      if (storesTasks) return releaseStored(until);
+      if (needsNoTask) return releaseStored(until);
       const { task, record: first } = await entryOf(names.delayed);
       const { dueAtMs } = first;
       const probe = {
@@ -319,7 +319,7 @@ export function createProbes(
         throw new Error(`cancel returned ${outcome}, and the message is ${record.state}`);
       const { scheduler } = await runtime.delays.services();
       if (
-        storesTasks
+        needsNoTask
           ? await scheduler.exists(name)
           : 'value' in (await told(place, () => admin.task(task)))
       )

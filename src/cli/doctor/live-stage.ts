@@ -40,7 +40,7 @@ export async function createStage(
 ) {
   const { place, settings, account, runtime, pubsub } = live;
   const { probes: store } = await runtime.uncheckedStore();
-  const { storesTasks } = runtime.config.delays;
+  const { needsNoTask } = runtime.config.delays;
   const fixes = fixesFor(place);
   const name = `ptk-doctor-${hash(system.randomId()).slice(0, 12)}`;
   const parent = `projects/${place.projectId}/locations/local`;
@@ -53,7 +53,7 @@ export async function createStage(
     ownQueue:
       place.emulators.tasks &&
       settings.TASK_QUEUES === '' &&
-      !storesTasks &&
+      !needsNoTask &&
       !live.scope.without.release
         ? `${parent}/queues/${name}`
         : '',
@@ -140,7 +140,7 @@ export async function createStage(
     probes,
     routes,
     /** Whether delayed test messages can be sent: a queue exists, or the database stores tasks. */
-    hasQueue: () => storesTasks || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
+    hasQueue: () => needsNoTask || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
     async setUp(until: Until): Promise<CheckResult> {
       const given = run.hasOwnTopic ? {} : await checkProbeTopic();

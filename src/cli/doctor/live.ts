@@ -309,10 +309,10 @@ async function check(
   await run('topics', () => checks.checkTopics(live, topics, subscriptions));
   await run('dead-letter grants', () => checks.checkForwarding(live, subscriptions));
   const hasPushes = await run('push', () => checks.checkPushes(live, subscriptions));
-  const { storesTasks } = runtime.config.delays;
-  const hasQueues = storesTasks || (await run('queues', () => checks.checkQueues(live)));
+  const { needsNoTask } = runtime.config.delays;
+  const hasQueues = needsNoTask || (await run('queues', () => checks.checkQueues(live)));
   const hasRelease =
-    storesTasks || (await onDatabase('release database', () => checks.checkReleaseDatabase(live)));
+    needsNoTask || (await onDatabase('release database', () => checks.checkReleaseDatabase(live)));
   return {
     all: noDatabase,
     queries: !(hasIndexes && hasFieldIndexes) && 'an index is missing',

@@ -56,10 +56,9 @@ const cancel: Action = (view, form) =>
     const { outcome } = await view.delays.cancelSeen(id, { generation });
     if (outcome !== 'cancelled')
       return { kind: 'refused', text: outcome === 'changed' ? changedSince : tooLate };
-    const warning = await view.operator.delays.idWarnings.afterCancel(id);
     return {
       kind: 'done',
-      text: html`${named(key || id)} was cancelled, and will not be published.${warning ? ` Warning: ${warning}.` : ''}`,
+      text: html`${named(key || id)} was cancelled, and will not be published.`,
       about: { after: { state: 'cancelled' } },
     };
   });

@@ -46,7 +46,7 @@ export async function timeOf(view: View): Promise<Html | undefined> {
     return html`<p>Emulator time: ${instant(nowMs)}, from the system clock. Start with <code>--time manual</code> to advance it here.</p>`;
   // Without a Cloud Tasks queue, delayed messages wait in the database, so read their due times
   // there.
-  const stored = view.runtime.config.delays.storesTasks ? (await view.read('delayed')).rows : [];
+  const stored = view.runtime.config.delays.needsNoTask ? (await view.read('delayed')).rows : [];
   const due = [nextDueMs(emulator), stored.find(({ dueAtMs }) => dueAtMs > nowMs)?.dueAtMs].flatMap(
     (atMs) => atMs ?? [],
   );

@@ -9,8 +9,8 @@ import { type DedupRecord, reopeningOf } from '../../shared/dedup/decide.ts';
 import { isGivenUp, lastFailureOf } from '../../shared/dedup/record.ts';
 import { redeliveryMs, retryAtOf } from '../../shared/dedup/retrying.ts';
 import { becameDeadLetter, isActive } from '../../shared/delay/decide.ts';
+import { hasTask } from '../../shared/delay/ledger.ts';
 import { retryNowRefusalOf } from '../../shared/failures/retries/decide-now.ts';
-import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
 import {
   type Blocked,
   type Cursor,
@@ -675,7 +675,7 @@ function ofDelay(delay: DelayFacts, nowMs: number): Finding {
     ...about,
     level: 'problem',
     sinceMs: dueAtMs,
-    action: isStoredQueue(queue) ? 'relay' : undefined,
+    action: !hasTask({ queue }) ? 'relay' : undefined,
   } as const;
   if (failure && dueAtMs <= nowMs) return { ...late, cause: 'release-failed', failure };
   if (nowMs - dueAtMs >= graceMs) return { ...late, cause: 'overdue' };

@@ -4,8 +4,8 @@ import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
+import { hasTask } from '../../shared/delay/ledger.ts';
 import { createTaskChecks } from '../../shared/delay/task-checks.ts';
-import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Limits } from './facts.ts';
 import { type HandledContext, isOutdatedLetter } from './read-handled.ts';
@@ -36,8 +36,8 @@ export async function sourcesOf(parts: SourceParts, own?: Partial<Limits>): Prom
   const { gapTimeoutMs, storeTimeoutMs } = readOptions(fifoOptions, {}, tuning);
   // A service may lack the permission to read the registry.
   const registered = lazy(async () => resolved ?? parts.resolvedSettings().catch(() => undefined));
-  const schedulerFor = async (queue: string) => {
-    if (!isStoredQueue(queue) && config.lacksTasksEmulator)
+  const schedulerFor = async () => {
+    if (config.lacksTasksEmulator)
       throw invalid(
         'the other services are emulators, and Cloud Tasks is not: set CLOUD_TASKS_EMULATOR_HOST',
       );
@@ -55,10 +55,11 @@ export async function sourcesOf(parts: SourceParts, own?: Partial<Limits>): Prom
     consumers: resolved?.consumers ?? [],
     queues: {
       names: resolved?.queues ?? [],
-      stateOf: async (queue) => (await schedulerFor(queue)).stateOf(queue),
+      stateOf: async (queue) =>
+        hasTask({ queue }) ? (await schedulerFor()).stateOf(queue) : 'running',
       tasks: createTaskChecks(
         withStoreTimeouts(store.delays, system.clock, storeTimeoutMs),
-        async (name) => (await schedulerFor(name.queue)).exists(name),
+        async (name) => (await schedulerFor()).exists(name),
       ),
     },
     topicsOf: async (consumer) =>

@@ -1,13 +1,17 @@
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
-import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
+import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Clock } from '../../shared/core/ports.ts';
-import { requestRunMs } from '../../shared/core/time.ts';
+import { taskCheckTimeOf } from '../../shared/delay/decide-due.ts';
 import { recheckTimeOf } from '../../shared/delay/decide-wake-ups.ts';
-import type { TasksPass } from '../../shared/delay/missing-tasks.ts';
-import { type DueSource, startSources } from '../../shared/execution/scheduling/due-source.ts';
+import { resolveDelayParts } from '../../shared/delay/entries.ts';
+import {
+  type DueResult,
+  type DueSource,
+  startSources,
+} from '../../shared/execution/scheduling/due-source.ts';
 import {
   allEnded,
   runSources,
@@ -28,8 +32,9 @@ import { asRelayLeases } from '../../shared/outbox/store.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { OwnWrites } from '../context/own-writes.ts';
+import type { OwnWrites, WrittenDelay } from '../context/own-writes.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
+import { finishTasks, taskNotCreated } from '../delays/own-tasks.ts';
 import { keepRejectedOf } from '../publish/rejected.ts';
 import { expirySource } from './expiry.ts';
 import { streamExpirySource } from './stream-expiry.ts';
@@ -46,11 +51,8 @@ const closeStallMs = 8_000;
 /** Longer than any lease or back-off of the outbox. */
 const horizonMs = 3_600_000;
 
-/** `tasks` is present if any delayed messages were missing their task. */
-export type BackgroundPass = RelayPass & { readonly tasks?: TasksPass };
-
 /**
- * Work that no request waits for: the outbox relay, tasks that a publisher did not create, and the
+ * Work that no request waits for: the outbox relay, the release of delayed messages, and the
  * deletion of expired rows and streams.
  */
 export function createBackground<Transaction>(
@@ -91,13 +93,12 @@ export function createBackground<Transaction>(
   const streamExpiry = days === undefined ? [] : [streamExpirySource(context, days, subscriptions)];
 
   const openSources = async (onPass?: (pass: RelayPass) => void): Promise<DueSource[]> => {
-    const [parts, store, missingTasks, stored] = await Promise.all([
+    const [parts, store, { ledger, leftovers }] = await Promise.all([
       relayParts(),
       context.store(),
-      delays.missingTasks(),
-      delays.storedSource(),
+      delays.sources(),
     ]);
-    const { streams, delayTransactions } = store;
+    const { streams, retries } = store;
     const relayPass = createRuntimeRelay(parts);
     const isHeld = ({ entry }: PendingEntry) => projectGuard.heldFor(entry.topic) !== undefined;
     const areUnorderedHeld = async () =>
@@ -106,7 +107,7 @@ export function createBackground<Transaction>(
       counts: 'published',
       runDue: () =>
         relayPass().then(({ published, failed }) => ({ done: published, failed, more: false })),
-      nextDueAtMs: () => nextRelayAtMs(streams, delayTransactions.nowMs()),
+      nextDueAtMs: () => nextRelayAtMs(streams, retries.nowMs()),
       start() {
         // An in-process emulator is free to query, and its clock may be frozen.
         const fleet =
@@ -152,32 +153,25 @@ export function createBackground<Transaction>(
         return relayCalls > 0;
       },
     };
-    let creating: Promise<TasksPass> | undefined;
     const tasks: DueSource = {
       counts: 'tasksCreated',
-      runDue() {
-        creating = createTasks();
-        return creating.then(({ created, failed }) => ({ done: created, failed, more: false }));
+      async runDue() {
+        const { created, errors } = await createTasks(ownWrites.delays());
+        return { done: created, failed: errors.length, more: false };
       },
-      async nextDueAtMs() {
-        const nowMs = delayTransactions.nowMs();
-        return (await delayTransactions.marks(nowMs + horizonMs, 1)).length > 0
-          ? recheckTimeOf(nowMs)
-          : undefined;
-      },
-      // Protection: a process creates missing tasks even if it uses no delays.
-      start: () => missingTasks.start(idlePollMs),
-      settle: async () => (await createTasks()).created > 0,
     };
-    // A task that this pass creates may be due already.
-    return [
-      relay,
-      tasks,
-      { ...stored, runDue: () => Promise.allSettled([creating]).then(() => stored.runDue()) },
-      expiry,
-      ...streamExpiry,
-      gauges,
-    ];
+    const releases: DueSource = {
+      ...ledger,
+      // Protection: a pass schedules a wake-up for a delayed message that may have no task.
+      async nextDueAtMs() {
+        const atMs = await ledger.nextDueAtMs();
+        return atMs === undefined || config.delays.needsNoTask
+          ? atMs
+          : taskCheckTimeOf(atMs, store.waitingDelays.nowMs());
+      },
+    };
+    // Protection: a process releases delayed messages even if it uses no delays.
+    return [relay, tasks, releases, leftovers, expiry, ...streamExpiry, gauges];
   };
   const sources = lazy(openSources);
 
@@ -204,8 +198,9 @@ export function createBackground<Transaction>(
           createOutboxFlush(parts, ownWrites.entries).all(signal, onProgress),
         ),
       // Protection: flush creates the tasks of its process.
-      ownWrites.hasMarks() &&
-        delays.missingTasks().then(({ flush }) => flush(signal, onProgress, ownWrites)),
+      createTasks(ownWrites.delays(), signal, onProgress).then(({ errors }) => {
+        if (errors.length > 0) throw errors[0];
+      }),
     ]);
 
   /**
@@ -241,27 +236,50 @@ export function createBackground<Transaction>(
     }
   };
 
-  /** Creates missing tasks. Without a signal, it stops at the time limit of a request. */
-  const createTasks = async (signal?: AbortSignal): Promise<TasksPass> => {
-    const late = new AbortController();
-    const missingTasks = await delays.missingTasks();
-    return missingTasks
-      .once(signal ?? late.signal)
-      .finally(system.clock.after(requestRunMs, () => late.abort()));
+  /** Never rejects. A task that cannot be created is left to the next flush or tick. */
+  const createTasks = async (
+    written: readonly WrittenDelay[],
+    signal?: AbortSignal,
+    onProgress?: () => void,
+  ) => {
+    if (written.length === 0) return { created: 0, errors: [] };
+    const pass = await finishTasks(
+      resolveDelayParts(await delays.services()),
+      written,
+      signal,
+      onProgress,
+    );
+    if (pass.errors.length > 0) log.warn({ reason: textOf(pass.errors[0]) }, taskNotCreated);
+    return pass;
+  };
+
+  /** Releases what is due. Without a signal, it stops at the time limit of a request. */
+  const releaseDue = async (signal?: AbortSignal): Promise<DueResult> => {
+    const { ledger, leftovers } = await delays.sources();
+    const total = { done: 0, failed: 0, more: false };
+    do {
+      const { done, failed, more } = await ledger.runDue();
+      Object.assign(total, { done: total.done + done, failed: total.failed + failed, more });
+    } while (total.more && signal?.aborted === false);
+    await leftovers.runDue();
+    return total;
   };
 
   /**
    * The operator's relay command, which has its own settings, time limit and report.
-   * @returns a function that makes one pass of the relay, creates missing tasks, deletes expired
-   * rows, and turns rejected entries that still have their bodies into dead letters
+   * @returns a function that makes one pass of the relay, releases the delayed messages that are
+   * due, deletes expired rows, and turns rejected entries that still have their bodies into dead
+   * letters
    */
   const relayOnce = async (tuning?: typeof config.tuning) => {
     const parts = await relayParts(tuning);
     const relay = createRuntimeRelay(parts);
-    return async (how?: { readonly signal?: AbortSignal }): Promise<BackgroundPass> => {
-      const [pass, tasks] = await Promise.all([relay(how), createTasks(how?.signal)]);
+    return async (how?: { readonly signal?: AbortSignal }): Promise<RelayPass> => {
+      const [relaying, releasing] = [relay(how), releaseDue(how?.signal)];
+      await allEnded<unknown>([relaying, releasing]);
+      const [pass, { done, failed }] = [await relaying, await releasing];
       await Promise.all([expiry.runDue(), convertRejected(parts, how?.signal)]);
-      return { ...pass, ...(tasks.created + tasks.failed > 0 && { tasks }) };
+      return { ...pass, published: pass.published + done, failed: pass.failed + failed };
     };
   };
 
@@ -285,6 +303,7 @@ export function createBackground<Transaction>(
       return isRelaying && settleSources(await sources());
     },
     createTasks,
+    releaseDue,
     /** Runs the timers until `stop`, if this process relays. */
     async start(): Promise<void> {
       if (!config.relays) return;
@@ -315,15 +334,18 @@ export function createBackground<Transaction>(
      */
     flush: (before: Promise<unknown>) => flush(flushStallMs, before),
     /**
-     * Stops the timers, and flushes unless this process leaves that to others. What cannot be
+     * Stops the timers, and flushes; only its tasks, if this process leaves the outbox to others. What cannot be
      * finished in time is logged.
      */
     async stop(): Promise<void> {
       const pending = Promise.allSettled([...flushes]);
+      const { entries } = ownWrites;
+      const writes = {
+        ...ownWrites,
+        entries: config.relays ? entries : { ...entries, isEmpty: () => true },
+      };
       // Protection: close flushes what its process wrote.
-      const flushed = (
-        config.relays ? flush(closeStallMs, pending, () => anyProgressAtMs) : pending
-      ).catch(
+      const flushed = flush(closeStallMs, pending, () => anyProgressAtMs, writes).catch(
         logFailure(
           log,
           'warn',

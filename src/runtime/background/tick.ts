@@ -6,9 +6,9 @@ import { type CallerCheck, type HttpHandler, httpHandlerOf } from '../context/ht
 
 /** The result of one `tick`. */
 export type Tick = {
-  /** The number of outbox messages published, plus delayed messages published without a queue. */
+  /** The number of outbox messages published, plus delayed messages that no task has released. */
   readonly published: number;
-  /** The number of missing Cloud Tasks created for delayed messages. */
+  /** The number of Cloud Tasks created that this process had failed to create before. */
   readonly tasksCreated: number;
   /** The number of stored retries, dead letter retries and stream timers that receivers ran. */
   readonly retries: number;

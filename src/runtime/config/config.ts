@@ -168,7 +168,7 @@ export const programs: Readonly<
   },
   appengine: release,
   release: { ...release, variables: [...release.variables, 'DRAINING_RELEASE_URL'] },
-  // On Postgres it releases delayed messages too.
+  // It releases delayed messages too.
   relay: { preset: release.preset, variables: command },
   redrive: {
     preset: presets.withStoredDeadLetters,
@@ -398,7 +398,7 @@ function delaysOf(sources: ConfigSources, { named, used, hasQueue }: DelayQueues
     /** Whether it can create Cloud Tasks for its own messages. */
     hasQueue,
     /** Whether a delayed message waits in the database, for a timer or a tick. */
-    storesTasks: (preset.hasTimers || isPostgres) && !hasQueue,
+    needsNoTask: (preset.hasTimers || isPostgres) && !hasQueue,
     /** These get no new tasks, but their old tasks are still released. */
     drainingQueues: listOf(settings.DRAINING_QUEUES),
     finalTopic: FINAL_TOPIC && full(FINAL_TOPIC),
@@ -413,15 +413,6 @@ function delaysOf(sources: ConfigSources, { named, used, hasQueue }: DelayQueues
       releaseToken === 'platform' &&
       ('url' in release || settings.DRAINING_RELEASE_URL !== '') &&
       !environment.GAE_SERVICE,
-    /**
-     * Whether it creates the tasks that publishers did not create: never on Google Cloud for an
-     * emulator's data, nor in a `connect` without queues.
-     */
-    mayCreateTasks:
-      !emulation.lacksTasksEmulator &&
-      (named.length > 0 ||
-        !preset.hasTimers ||
-        (Boolean(emulators.tasks) && !emulation.isProduction)),
     /**
      * App Engine removes its own headers from outside requests, so there they prove that a task
      * is calling.

@@ -2,8 +2,8 @@ import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { queueFor } from '../../shared/delay/decide.ts';
 import type { DelayRecord } from '../../shared/delay/ledger.ts';
+import { hasTask } from '../../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
-import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
 import { releaseNameOf } from '../../shared/registry/decide.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import type { Config } from './config.ts';
@@ -112,7 +112,7 @@ function resolveDelays(
    */
   const queueOf = (entry: Pick<DelayRecord, 'id' | 'queue'>): string => {
     const { queue } = entry;
-    if (isStoredQueue(queue))
+    if (!hasTask({ queue }))
       return givenQueues.length > 0 && givenRelease ? queueFor(entry, givenQueues) : queue;
     if (givenQueues.length === 0 && lacksTasksEmulator)
       throw invalid(

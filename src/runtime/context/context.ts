@@ -135,14 +135,14 @@ interface RegistryContext {
 interface SharedState {
   /** Knows the messages that are being handled, so that a handler can forward their attributes. */
   readonly forwarding: Forwarding;
-  /** The outbox entries and task marks that a flush waits for. */
+  /** The outbox entries and tasks that a flush waits for. */
   readonly ownWrites: ProcessWrites;
   /** Lets a handler that may have crashed a process run alone. */
   readonly isolation: CrashIsolation;
   /** Limits the memory for stored bodies. Only a deployed function has a known amount of memory. */
   readonly bodyMemory: BodyMemory | undefined;
-  /** Whether this program is known to run due work: it has CPU, or `tick` is called. */
-  readonly dueWork: { isRun: boolean };
+  /** Whether this program is known to run due work: it pulls, or shows a sign of ticks. */
+  readonly dueWork: { isRun: boolean; hasReceiver: boolean };
 }
 
 /** A read that fails is not kept. */
@@ -179,7 +179,7 @@ export function createRuntimeContext<Transaction>(
   const { system, log, tracing = noTracing } = ports;
   const { deployment } = config.platform;
   const processName = `${hostname()} pid ${process.pid}${deployment && ` (Cloud Run ${deployment})`}`;
-  const ownWrites = createOwnWrites();
+  const ownWrites = createOwnWrites(system.clock);
   const store = lazy(async (): Promise<Store<Transaction>> => {
     const opened = await ports.store();
     // A command or a function reports a full server instead.
@@ -316,7 +316,7 @@ export function createRuntimeContext<Transaction>(
     readTerraformStore: ports.readTerraformStore,
     loadSchemaValidators: ports.loadSchemaValidators,
     ownWrites,
-    dueWork: { isRun: config.platform.cpu === 'requests' || !config.platform.isThrottled },
+    dueWork: { isRun: false, hasReceiver: false },
     redis,
     records,
     recordsOf,

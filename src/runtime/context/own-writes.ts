@@ -1,17 +1,27 @@
 import type { Store } from '../../shared/backends/store/store.ts';
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
+import type { Clock } from '../../shared/core/ports.ts';
+import { type DelayRecord, hasTask } from '../../shared/delay/ledger.ts';
 import type { EntryRef } from '../../shared/outbox/committed-entries.ts';
 import { type Entry, isAfter } from '../../shared/outbox/decide.ts';
 import type { OwnEntries } from '../../shared/outbox/flush.ts';
 
 /**
- * How many streams, entries without a stream, and marks are remembered, of each kind. None expires:
+ * How many streams, entries without a stream, and delayed messages are remembered, of each kind. None expires:
  * a transaction may commit long after its writes.
  */
 const capacity = 10_000;
 
+/** A ledger entry whose task this process has yet to create or delete. */
+export type WrittenDelay = Pick<DelayRecord, 'id' | 'incarnation' | 'rev' | 'generation'> & {
+  /** On the monotonic clock. */
+  readonly writtenAtMs: number;
+  /** Forgets it. */
+  finish(): void;
+};
+
 /**
- * Records the outbox entries and task marks that are left to the background, for a flush. It sees
+ * Records the outbox entries and tasks that are left to the background, for a flush. It sees
  * writes and not commits, so some never reach the store. After it has evicted some, it also claims
  * other processes' writes that could be its own.
  */
@@ -20,16 +30,14 @@ export interface OwnWrites {
   readonly entries: OwnEntries;
   /** Records entries that the sequencer has left to a relay. */
   left(entries: readonly Entry[], mayBeCarried: boolean): void;
-  /** Whether neither an entry nor a mark is recorded. */
+  /** Whether neither an outbox entry nor a task is recorded. */
   isEmpty(): boolean;
   hasStream(stream: string): boolean;
   hasTopic(topic: string): boolean;
-  hasMarks(): boolean;
-  /** Whether a mark may be one of these. */
-  hasMark(id: string): boolean;
-  /** The earliest due time of a mark. */
-  marksFromMs(): number | undefined;
+  delays(): readonly WrittenDelay[];
 }
+
+type Untaken = { entries: EntryRef[]; delays: WrittenDelay[] };
 
 /** The writes of this process, and those of each of its transactions. */
 export interface ProcessWrites extends WriteRecorder {
@@ -38,17 +46,17 @@ export interface ProcessWrites extends WriteRecorder {
   /** The writes of one transaction. */
   of(transaction: unknown): OwnWrites;
   /**
-   * The pending entries that were written since the last call. `of` cannot tell these apart: a
+   * The pending outbox entries and the tasks that were written since the last call. `of` cannot tell these apart: a
    * Postgres client carries one transaction after another.
    */
-  takeEntries(transaction: unknown): readonly EntryRef[];
+  take(transaction: unknown): Readonly<Untaken>;
   /**
    * Records entries that a transaction has found under its keys. Their publisher may have died
    * before it published them.
    */
   found(transaction: unknown, entries: readonly Entry[]): void;
-  /** Reports each mark before it is written. @returns a function that stops the reports */
-  observeMarks(observer: (id: string, dueAtMs: number) => void): () => void;
+  /** Records an entry that was written outside a transaction, and whose task could not be created. */
+  leftDelay(record: DelayRecord): void;
 }
 
 /** The calls that the recording store makes for each write. */
@@ -56,16 +64,17 @@ interface WriteRecorder extends OwnWrites {
   addTopic(topic: string): void;
   addNumbered(stream: string, entries: readonly Entry[]): void;
   addUnordered(id: string, entry: Entry): void;
-  addMark(id: string, dueAtMs: number): void;
+  readonly pendingDelays: Map<WrittenDelay, true>;
 }
 
 function createWrites(isOneTransaction: boolean): WriteRecorder {
   const lastOfStream = new BoundedCache<string, Pick<Entry, 'epoch' | 'seq' | 'state'>>(capacity);
   const unordered = new BoundedCache<string, true>(capacity);
-  const marks = new BoundedCache<string, true>(capacity);
+  const pendingDelays = new BoundedCache<WrittenDelay, true>(
+    isOneTransaction ? Infinity : capacity,
+  );
   const topics = new Set<string>();
   let hasCarried = false;
-  let marksFromMs: number | undefined;
 
   const addNumbered = (stream: string, entries: readonly Entry[]) => {
     for (const { topic } of entries) topics.add(topic);
@@ -107,35 +116,41 @@ function createWrites(isOneTransaction: boolean): WriteRecorder {
     },
     hasStream: (stream: string) => lastOfStream.has(stream),
     hasTopic: (topic: string) => topics.has(topic),
-    hasMarks: () => marks.size > 0,
-    hasMark: (id: string) => marks.has(id) || marks.hasEvicted,
-    isEmpty: () => entries.isEmpty() && marks.size === 0,
+    pendingDelays,
+    delays: () => [...pendingDelays.keys()],
+    isEmpty: () => entries.isEmpty() && pendingDelays.size === 0,
     addTopic: (topic: string) => void topics.add(topic),
     addNumbered,
     addUnordered(id: string, { topic }: Entry): void {
       topics.add(topic);
       unordered.set(id, true);
     },
-    marksFromMs: () => marksFromMs,
-    addMark(id: string, dueAtMs: number): void {
-      marks.set(id, true);
-      marksFromMs = Math.min(marksFromMs ?? dueAtMs, dueAtMs);
-    },
   };
 }
 
-export function createOwnWrites(): ProcessWrites {
+export function createOwnWrites(clock: Pick<Clock, 'monotonicMs'>): ProcessWrites {
   const all = createWrites(false);
   const byTransaction = new WeakMap<object, WriteRecorder>();
   const of = (transaction: unknown): WriteRecorder =>
     byTransaction.getOrInsertComputed(Object(transaction), () => createWrites(true));
   const both = (transaction: unknown) => [all, of(transaction)];
-  const markObservers = new Set<(id: string, dueAtMs: number) => void>();
-  const untaken = new WeakMap<object, EntryRef[]>();
+  const untaken = new WeakMap<object, Untaken>();
+  const untakenOf = (transaction: unknown) =>
+    untaken.getOrInsertComputed(Object(transaction), () => ({ entries: [], delays: [] }));
   const addEntry = (transaction: unknown, { state, stream, epoch, seq }: Entry, id = '') => {
-    if (state !== 'pending') return;
-    const entries = untaken.getOrInsert(Object(transaction), []);
-    entries.push(stream === '' ? { id } : { stream, epoch, seq });
+    if (state === 'pending')
+      untakenOf(transaction).entries.push(stream === '' ? { id } : { stream, epoch, seq });
+  };
+  const addDelay = (
+    to: readonly WriteRecorder[],
+    { id, incarnation, rev, generation }: DelayRecord,
+  ) => {
+    const finish = () => {
+      for (const { pendingDelays } of to) pendingDelays.delete(delay);
+    };
+    const delay = { id, incarnation, rev, generation, writtenAtMs: clock.monotonicMs(), finish };
+    for (const { pendingDelays } of to) pendingDelays.set(delay, true);
+    return delay;
   };
   const addNumbered = (transaction: unknown, stream: string, entries: readonly Entry[]) => {
     for (const writes of both(transaction)) writes.addNumbered(stream, entries);
@@ -145,14 +160,11 @@ export function createOwnWrites(): ProcessWrites {
   return {
     ...all,
     of,
-    observeMarks(observer: (id: string, dueAtMs: number) => void): () => void {
-      markObservers.add(observer);
-      return () => void markObservers.delete(observer);
-    },
-    takeEntries(transaction: unknown): readonly EntryRef[] {
-      const entries = untaken.get(Object(transaction)) ?? [];
+    leftDelay: (record) => void addDelay([all], record),
+    take(transaction: unknown): Untaken {
+      const taken = untakenOf(transaction);
       untaken.delete(Object(transaction));
-      return entries;
+      return taken;
     },
     found(transaction: unknown, entries: readonly Entry[]): void {
       if (entries.length > 0) for (const writes of both(transaction)) writes.left(entries, true);
@@ -187,10 +199,10 @@ export function createOwnWrites(): ProcessWrites {
         },
         delayTransactions: {
           ...delayTransactions,
-          setWithin(transaction, record, markId, dueAtMs, release) {
-            for (const writes of both(transaction)) writes.addMark(markId, dueAtMs);
-            for (const observer of markObservers) observer(markId, dueAtMs);
-            return delayTransactions.setWithin(transaction, record, markId, dueAtMs, release);
+          setWithin(transaction, record) {
+            if (hasTask(record) && record.queue !== '')
+              untakenOf(transaction).delays.push(addDelay(both(transaction), record));
+            return delayTransactions.setWithin(transaction, record);
           },
         },
       };

@@ -45,6 +45,8 @@ export interface StoreSetup {
    * @throws NOT_FOUND if no relay could publish an outbox entry
    */
   requireRelay(): Promise<void>;
+  /** The same for a delayed message without a task. */
+  requireDelays(): Promise<void>;
 }
 
 export function createStoreSetup(
@@ -56,20 +58,23 @@ export function createStoreSetup(
   let isThere = false;
   const found = Promise.withResolvers<void>();
   let absentUntilMs = config.lacksDatabase ? Number.POSITIVE_INFINITY : Number.NEGATIVE_INFINITY;
-  let stopsRelay: readonly SetupFault[] = [];
+  let faults: readonly SetupFault[] = [];
   const inTime = <T>(work: Promise<T>) =>
     probe(config.settings, system.clock, 'the database', work);
   const findFaults = async () => {
-    const faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
-    stopsRelay = faults.filter((fault) => fault.stopsRelay);
-    return faults;
+    faults = (await (await store()).checkSetup?.(config.projectId)) ?? [];
+  };
+  const requireNone = async (kind: 'stopsRelay' | 'stopsDelays', outcome: string) => {
+    if (faults.some((fault) => fault[kind])) await inTime(findFaults());
+    const found = faults.filter((fault) => fault[kind]);
+    if (found.length > 0) throw new ToolkitError('NOT_FOUND', `${outcome}: ${describe(found)}`);
   };
   const report = async (checkExpiry: CheckExpiry) => {
     const expiry = checkExpiry().catch(
       logFailure(log, 'debug', 'the TTL policies could not be checked'),
     );
     try {
-      const faults = await findFaults();
+      await findFaults();
       if (faults.length > 0)
         log.warn(
           {},
@@ -102,13 +107,7 @@ export function createStoreSetup(
       }
     },
     found: found.promise,
-    async requireRelay(): Promise<void> {
-      if (stopsRelay.length > 0) await inTime(findFaults());
-      if (stopsRelay.length > 0)
-        throw new ToolkitError(
-          'NOT_FOUND',
-          `the message would stay in the outbox: ${describe(stopsRelay)}`,
-        );
-    },
+    requireRelay: () => requireNone('stopsRelay', 'the message would stay in the outbox'),
+    requireDelays: () => requireNone('stopsDelays', 'the delayed message would never be published'),
   };
 }

@@ -1,11 +1,10 @@
 import { errorCodeOf } from '../../shared/core/errors.ts';
 import type { QueueState, Scheduler } from '../../shared/core/ports.ts';
-import { createDelays, type DelaysParts } from '../../shared/delay/client.ts';
-import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
+import { createDelayClient, type DelaysParts } from '../../shared/delay/client.ts';
+import { hasTask, ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { createRepair } from '../../shared/delay/repair.ts';
 import { createDelayStatus, type LatenessStore } from '../../shared/delay/status.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
-import { isStoredQueue } from '../../shared/failures/retries/stored-tasks.ts';
 import type { ResolvedSettings } from '../config/resolve-settings.ts';
 
 type Parts = DelaysParts & { readonly lateness: LatenessStore };
@@ -18,19 +17,16 @@ export function createDelayCommands(
   own: Parts,
   resolved: ResolvedSettings,
   schedulerOf: (release: ReleaseTarget) => Scheduler,
+  cancelOwing: Parameters<typeof createDelayClient>[1],
 ) {
   const scheduler: Scheduler = {
     ...own.scheduler,
-    schedule: async (task) =>
-      (isStoredQueue(task.queue)
-        ? own.scheduler
-        : schedulerOf(resolved.releaseOf(task.queue))
-      ).schedule(task),
+    schedule: async (task) => schedulerOf(resolved.releaseOf(task.queue)).schedule(task),
   };
   const parts = { ...own, scheduler, queueOf: resolved.queueOf };
   const checking = { ...parts, queues: resolved.queues };
   return {
-    ...createDelays(parts),
+    ...createDelayClient(parts, cancelOwing),
     status: createDelayStatus(checking),
     repair: createRepair(checking),
     /** The Cloud Tasks queues that `status` and `repair` check. */
@@ -45,7 +41,7 @@ export function createDelayCommands(
       const { stored } = await own.ledger.look(ledgerKeyOf(id));
       try {
         const queue = stored && resolved.queueOf(stored.record);
-        const state = queue ? await scheduler.stateOf(queue) : 'running';
+        const state = queue && hasTask({ queue }) ? await scheduler.stateOf(queue) : 'running';
         return queue && state !== 'running' ? { queue, state } : undefined;
       } catch (error) {
         if (errorCodeOf(error) === undefined) throw error;

@@ -7,30 +7,26 @@ import { hash } from '../../shared/core/message.ts';
 import { readOptions } from '../../shared/core/options.ts';
 import type { Log, Scheduler } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
-import { createDelays } from '../../shared/delay/client.ts';
+import { createDelayClient } from '../../shared/delay/client.ts';
 import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
-import type { QueueChoice } from '../../shared/delay/entries.ts';
-import { createIdWarnings } from '../../shared/delay/id-warnings.ts';
-import { createMissingTasks } from '../../shared/delay/missing-tasks.ts';
+import { createLedgerSource, type LedgerSource } from '../../shared/delay/due-source.ts';
+import { resolveDelayParts } from '../../shared/delay/entries.ts';
+import { type DelayLedger, noQueueOf } from '../../shared/delay/ledger.ts';
+import { leftoversSource } from '../../shared/delay/leftovers.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
-import { timedPayloads } from '../../shared/delay/payloads.ts';
-import { createRelease } from '../../shared/delay/release.ts';
+import { createRelease, createReleaser } from '../../shared/delay/release.ts';
 import { createLateness } from '../../shared/delay/status.ts';
 import { type ReleaseTarget, readTask } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
-import type { DueSource } from '../../shared/execution/scheduling/due-source.ts';
-import {
-  createStoredTasks,
-  isStoredQueue,
-  storedQueueOf,
-} from '../../shared/failures/retries/stored-tasks.ts';
 import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
+import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { Config } from '../config/config.ts';
 import { alarmOf } from '../consume/retries.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { deadLettersOf } from '../context/dead-letters.ts';
 import { type HttpHandler, httpHandlerOf } from '../context/http.ts';
 import { createDelayCommands } from './delay-commands.ts';
+import { checkReleaseWithoutQueue } from './release-check.ts';
 import { checkReleaseDatabase, recordReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
@@ -42,51 +38,45 @@ export type DelayCommands = Awaited<ReturnType<RuntimeDelays<unknown>['commands'
 export function createRuntimeDelays<Transaction>(
   context: RuntimeContext<Transaction>,
   wake: TaskCallsParts['wake'],
+  cancelOwing: Parameters<typeof createDelayClient>[1],
 ) {
   const { config, tasks, resources, registration, system, log, meter } = context;
-  const { drainingQueues, finalTopic, targets, storesTasks } = config.delays;
-  const queues = storesTasks ? [storedQueueOf(config.projectId)] : config.delays.queues;
+  const { drainingQueues, finalTopic, targets, needsNoTask } = config.delays;
+  const queues = needsNoTask ? [noQueueOf(config.projectId)] : config.delays.queues;
   const releasedQueues = [...queues, ...drainingQueues];
-  const alarm = () => alarmOf(context, (work) => work);
+  let source: LedgerSource | undefined;
 
-  const storedTasks = lazy(async () => {
-    const { storeTimeoutMs } = readOptions(delayOptions, {}, config.tuning);
-    const { retries, payloads } = await context.store();
-    const stores = {
-      store: withStoreTimeouts(retries, system.clock, storeTimeoutMs),
-      payloads: timedPayloads(payloads, system, storeTimeoutMs),
-    };
-    return createStoredTasks({ ...stores, system, storeTimeoutMs, log });
+  const schedulerOf = (release: ReleaseTarget, location: string): Scheduler => ({
+    ...tasks.schedulerFor(release),
+    ledgerLocation: `${config.projectId}/${location}`,
   });
 
-  const schedulerOf = (release: ReleaseTarget, location: string): Scheduler => {
-    const cloudTasks = tasks.schedulerFor(release);
-    const of = async (queue: string) =>
-      isStoredQueue(queue) ? (await storedTasks()).scheduler : cloudTasks;
-    return {
-      ledgerLocation: `${config.projectId}/${location}`,
-      schedule: async (task) => (await of(task.queue)).schedule(task),
-      remove: async (name) => (await of(name.queue)).remove(name),
-      exists: async (name) => (await of(name.queue)).exists(name),
-      stateOf: async (queue) => (await of(queue)).stateOf(queue),
-    };
-  };
+  /** Tells the source of this process what the process has written. */
+  const reporting = (ledger: DelayLedger): DelayLedger => ({
+    ...ledger,
+    put: (key, record, ...how) =>
+      ledger.put(key, record, ...how).finally(() => source?.written(record)),
+  });
 
   /** The dependencies shared by the parts of the delay feature. @throws INVALID_SETTINGS */
   const services = lazy(async () => {
     const options = readOptions(delayOptions, {}, config.tuning);
     const store = await context.store();
-    const { delays: ledger, payloads, lateness, location } = store;
+    const { delays, payloads, lateness, location } = store;
     const release = releaseTargetOf(config, location);
     const scheduler = schedulerOf(release, location);
     return {
-      publisher: withCurrentSources(context.publisher, store, system),
+      publisher: withCurrentSources(
+        sharedPublisher(context.publisher, system.clock),
+        store,
+        system,
+      ),
       finalTopic,
       targets,
       queues,
       scheduler,
       release,
-      ledger,
+      ledger: reporting(delays),
       payloads,
       lateness,
       calendar,
@@ -97,9 +87,7 @@ export function createRuntimeDelays<Transaction>(
   });
 
   /** Handles the requests of due tasks. */
-  const taskCalls = async (
-    more?: Partial<Pick<ReleaseParts, 'onPublished' | 'publisher'>> & QueueChoice,
-  ): Promise<TaskCallsParts> => {
+  const taskCalls = async (more?: Pick<ReleaseParts, 'onPublished'>): Promise<TaskCallsParts> => {
     const [parts, store] = await Promise.all([services(), context.records()]);
     const release = createRelease({
       ...parts,
@@ -130,15 +118,57 @@ export function createRuntimeDelays<Transaction>(
   // The probes of `doctor --live` must leave nothing behind.
   const countsLateness = config.registers || config.service.program === 'relay';
   const counting = async () => (countsLateness ? { onPublished: (await lateness()).add } : {});
-  const storedTaskCalls = lazy(async () =>
-    taskCalls({
+
+  /** For the entries of any service, which stay in their queues. It loads no client before it needs one. */
+  const releaser = lazy(async () => {
+    const parts = await services();
+    const schedule: Scheduler['schedule'] = async (task) => {
+      // In the other functions, `TASK_QUEUES` names the queues of retries.
+      const isOwn =
+        releasedQueues.includes(task.queue) &&
+        ['connect', 'delay'].includes(config.service.program);
+      if (isOwn)
+        await parts.scheduler
+          .schedule(task)
+          .catch(
+            logFailure(log, 'warn', 'task not created; the next occurrence may be a minute late'),
+          );
+    };
+    return createReleaser({
+      ...parts,
       ...(await counting()),
-      publisher: (await storedTasks()).observing((await services()).publisher),
-      // The next hop stays in the database: the message may belong to another service, and the
-      // release service of this process's queue may be denied its topic.
+      scheduler: { ...parts.scheduler, schedule },
       queueOf: ({ queue }) => queue,
-    }),
-  );
+      store: (await context.store()).records,
+      meter,
+      deadLetters: deadLettersOf(context),
+    });
+  });
+
+  const sources = lazy(async () => {
+    const [parts, store] = await Promise.all([services(), context.store()]);
+    const resolved = resolveDelayParts(parts);
+    const timed = <S extends object>(part: S) =>
+      withStoreTimeouts(part, system.clock, resolved.storeTimeoutMs);
+    source = createLedgerSource({
+      ...resolved,
+      waiting: store.waitingDelays,
+      async claim(stored) {
+        registration.touch();
+        const { claim } = await releaser();
+        // Before the claim, after which a message can no longer be cancelled.
+        return context.projectGuard.actOn(stored.record.target, () => claim(stored));
+      },
+      alarm: alarmOf(context, (work) => work),
+      roster: context.roster,
+    });
+    const leftovers = leftoversSource({
+      ...resolved,
+      marks: timed(store.taskMarks),
+      retries: timed(store.retries),
+    });
+    return { ledger: source, leftovers };
+  });
 
   /**
    * On an emulator this process stands in for App Engine. Tasks for a URL go to where the program
@@ -159,62 +189,46 @@ export function createRuntimeDelays<Transaction>(
   };
 
   /**
-   * Works from the marks alone, so it checks no queue and loads no client until a task is missing.
-   */
-  const missingTasks = lazy(async () => {
-    const parts = await services();
-    const { delayTransactions: transactions, location } = await context.store();
-    return createMissingTasks({
-      ...parts,
-      transactions,
-      queues: releasedQueues,
-      own: context.ownWrites,
-      // A standby would not notice that an emulator's clock has jumped.
-      fleet: alarm()
-        ? undefined
-        : { roster: context.roster, observeMarks: context.ownWrites.observeMarks },
-      schedulerFor: (release, queue) =>
-        config.delays.mayCreateTasks || isStoredQueue(queue)
-          ? schedulerOf(release, location)
-          : undefined,
-      storeTimeoutMs: parts.options.storeTimeoutMs,
-    });
-  });
-
-  /**
    * For a program that delays messages itself. After a failure the next call tries again: a missing
    * queue may exist by then.
    */
   const open = lazy(async () => {
-    const mayWaitInDatabase =
-      storesTasks && (config.database === 'postgres' || context.dueWork.isRun);
-    if (!config.delays.hasQueue && !mayWaitInDatabase)
+    if (!config.delays.hasQueue && !needsNoTask)
       throw invalid(
-        "without CPU between requests, a delayed message needs a Cloud Tasks queue: pass queues and release to connect, or set TASK_QUEUES (`terraform output task_queues`); or schedule ptk.tick, and pass cpu: 'requests' to connect",
-      );
-    if (storesTasks && config.platform.isThrottled)
-      log.warn(
-        {},
-        'without a queue, a delayed message is published at the first tick after it is due: have a schedule call ptk.work, or pass queues and release to connect',
+        'a delayed message needs a Cloud Tasks queue: set TASK_QUEUES (`terraform output task_queues`)',
       );
     // A client that cannot be loaded must fail the publish, and not leave its message without a
     // task.
-    const [parts] = await Promise.all([services(), storesTasks || tasks.load()]);
-    if (!storesTasks) await Promise.all(queues.map(resources.queue));
+    const [parts] = await Promise.all([services(), needsNoTask || tasks.load()]);
+    if (!needsNoTask) await Promise.all(queues.map(resources.queue));
+    const { streams, delayTransactions } = await context.store();
+    const entries = resolveDelayParts(parts);
     const transactional = createDelaysWithin({
       ...parts,
-      transactions: (await context.store()).delayTransactions,
+      streams,
+      delayTransactions: {
+        ...delayTransactions,
+        setWithin: (transaction, record) =>
+          delayTransactions.setWithin(transaction, record).then(() => source?.written(record)),
+      },
       storeTimeoutMs: parts.options.storeTimeoutMs,
     });
     const answer = createTaskCalls(await taskCalls(await counting()));
-    const server = config.isLocal && !storesTasks ? await serve(false) : undefined;
+    const server = config.isLocal && !needsNoTask ? await serve(false) : undefined;
     registration.delays(parts.release);
-    return { transactional, answer, server, client: createDelays(parts) };
+    return {
+      entries,
+      transactional,
+      answer,
+      server,
+      client: createDelayClient(parts, cancelOwing),
+    };
   });
-  const checkRelease = lazy(async () => (storesTasks ? undefined : checkReleaseDatabase(context)));
+  const checkQueue = lazy(() => checkReleaseDatabase(context));
+  const checkRelease = () => (needsNoTask ? checkReleaseWithoutQueue(context) : checkQueue());
   let isClosed = false;
   const recordRelease = lazy(async () =>
-    config.registers && config.delays.isOnAppEngine && !storesTasks
+    config.registers && config.delays.isOnAppEngine && !needsNoTask
       ? recordReleaseDatabase(context)
       : undefined,
   );
@@ -236,26 +250,8 @@ export function createRuntimeDelays<Transaction>(
     services,
     taskCalls,
     release,
-    missingTasks,
-    idWarnings: createIdWarnings(async () =>
-      withStoreTimeouts(
-        (await context.store()).inspect.begin(),
-        system.clock,
-        (await services()).options.storeTimeoutMs,
-      ),
-    ),
-    /**
-     * Publishes the due messages that wait in the database, also in a process with a queue: they
-     * may be from before it had one, or from a program that has ended.
-     */
-    async storedSource(): Promise<DueSource> {
-      const source = (await storedTasks()).sourceOf(
-        async (task) => (await storedTaskCalls()).release(task),
-        alarm(),
-        context.roster,
-      );
-      return storesTasks ? source : { ...source, nextDueAtMs: async () => undefined };
-    },
+    /** The due work: the release of entries, and the deletion of what earlier releases have left. */
+    sources,
     /**
      * Operator commands, based on the current registry. Unlike `client`, this checks no queue and
      * starts nothing.
@@ -266,24 +262,30 @@ export function createRuntimeDelays<Transaction>(
         context.resolvedSettings(),
         context.store(),
       ]);
-      return createDelayCommands(parts, resolved, (release) =>
-        release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
+      return createDelayCommands(
+        parts,
+        resolved,
+        (release) =>
+          release === config.delays.release ? parts.scheduler : schedulerOf(release, location),
+        cancelOwing,
       );
     },
     /**
      * For reading and cancelling, which need no queue and no release service. Opening it sends no
      * request.
      */
-    entries: async () => createDelays(await services()),
+    entries: async () => createDelayClient(await services(), cancelOwing),
     client: async () => (await open()).client,
     /**
      * Call it before a message is delayed.
-     * @throws INVALID_SETTINGS if the release service would not find the message
+     * @throws INVALID_SETTINGS if nothing would release the message
      */
     checkRelease,
-    async transactional() {
+    /** What a publish needs, outside a transaction and inside one. */
+    async forPublish() {
       await checkRelease();
-      return (await open()).transactional;
+      const { entries, transactional } = await open();
+      return { entries, transactional };
     },
     /**
      * On an emulator any process releases the delayed messages of publishers that have ended. No

@@ -4,7 +4,7 @@ import { insideTransaction } from '../../shared/core/open-transaction.ts';
 import { waitAtMost, withTimeout } from '../../shared/core/time.ts';
 import type { RuntimeRelay } from '../../shared/outbox/relay.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import type { OwnWrites } from '../context/own-writes.ts';
+import type { OwnWrites, WrittenDelay } from '../context/own-writes.ts';
 
 type CommitParts = {
   /**
@@ -23,6 +23,8 @@ type CommitParts = {
    */
   check(): Promise<void>;
   ownRelay(): RuntimeRelay | undefined;
+  /** Never rejects. */
+  createTasks(written: readonly WrittenDelay[]): Promise<unknown>;
 };
 
 /** Longer than the lease of a relay that has died. */
@@ -36,7 +38,7 @@ const afterCommitMs = 5_000;
  */
 export function createCommitPublisher<Transaction>(
   context: RuntimeContext<Transaction>,
-  { finish, mayLoseCpu, check, ownRelay }: CommitParts,
+  { finish, mayLoseCpu, check, ownRelay, createTasks }: CommitParts,
 ) {
   const { ownWrites, system, log } = context;
   const handled = new WeakSet<object>();
@@ -111,7 +113,7 @@ export function createCommitPublisher<Transaction>(
     /** Call this after each write of messages into a transaction. */
     written(transaction: Transaction): void {
       const store = context.store.current();
-      const entries = ownWrites.takeEntries(transaction);
+      const { entries, delays } = ownWrites.take(transaction);
       if (!store || handled.has(Object(transaction))) return;
       const risk = mayLoseCpu();
       if (risk && store.afterCommit(transaction, () => publishAfterCommit(transaction))) {
@@ -119,11 +121,15 @@ export function createCommitPublisher<Transaction>(
         return;
       }
       if (risk === 'certain') void warnOfNoHook();
-      const relay = ownRelay();
-      if (!relay || entries.length === 0) return;
-      if (store.afterCommit(transaction, async () => relay.publish(entries))) return;
-      if (store.watchCommit) store.watchCommit(transaction, () => relay.publish(entries));
-      else relay.keepListening();
+      const relay = entries.length > 0 ? ownRelay() : undefined;
+      if (!relay && delays.length === 0) return;
+      const committed = () => {
+        relay?.publish(entries);
+        void createTasks(delays);
+      };
+      if (store.afterCommit(transaction, async () => committed())) return;
+      if (store.watchCommit) store.watchCommit(transaction, committed);
+      else relay?.keepListening();
     },
     /** Waits for the publishing that has begun so far. */
     ended: async (): Promise<void> => void (await Promise.all(running)),

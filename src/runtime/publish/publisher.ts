@@ -1,12 +1,9 @@
-import { errorCodeOf, ToolkitError } from '../../shared/core/errors.ts';
+import { errorCodeOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { fullTopicName, keyHashOf } from '../../shared/core/message.ts';
-import { withTimeout } from '../../shared/core/time.ts';
-import type { DelaysWithin, LookedUp } from '../../shared/delay/transactional.ts';
-import { createBatchPublisher, sendInOrder } from '../../shared/outbox/batch-publisher.ts';
+import { createBatchPublisher } from '../../shared/outbox/batch-publisher.ts';
 import { createCallOrder, type PublishRun } from '../../shared/outbox/call-order.ts';
 import { inStreamOfTopic, type Unnumbered } from '../../shared/outbox/decide.ts';
-import { createLimiter } from '../../shared/outbox/limiter.ts';
 import { FreedStreamError, OtherTopicError } from '../../shared/outbox/numbering.ts';
 import {
   createRuntimeSequencer,
@@ -19,6 +16,7 @@ import { keyedByData } from '../context/decide-forwarding.ts';
 import type { Outgoing, Published } from '../context/message.ts';
 import { type Prepared, prepareMessage } from '../context/prepare.ts';
 import { checkTopicName } from '../context/resources.ts';
+import { createDelayedWrites, type DelayedParts } from './delayed.ts';
 import {
   failInTransaction,
   failList,
@@ -33,22 +31,18 @@ import { createStartOrder } from './start-order.ts';
 import { publishStepsOf, type Route } from './steps.ts';
 import { createTransactionWriter } from './transaction-writer.ts';
 
-/** How long the toolkit's own transaction may take. */
-const transactionMs = 15_000;
-const transactionsAtOnce = 50;
-
 /**
  * Routes each message: straight to its topic, through its stream's sequencer, through the delay
  * ledger, or into the user's transaction.
- * @param startRelay starts the relay, which publishes what a transaction or a failed publish leaves
+ * @param background `start` starts the relay, which publishes what a transaction or a failed publish leaves
  * in the outbox
  * @param delays called at the first delayed message
  * @param onWritten called after each write into a transaction of the user or of a handler
  */
 export function createPublishing<Transaction>(
   context: RuntimeContext<Transaction>,
-  startRelay: () => Promise<void>,
-  delays: () => Promise<DelaysWithin<Transaction>>,
+  background: DelayedParts<Transaction>['background'],
+  delays: DelayedParts<Transaction>['delays'],
   onWritten: (transaction: Transaction) => void,
 ) {
   const { publisher, resources, system, log, tracing } = context;
@@ -61,7 +55,7 @@ export function createPublishing<Transaction>(
   let leftCount = 0;
   const outbox = lazy(async () => {
     const store = await context.store();
-    await startRelay();
+    await background.start();
     const parts: SequencerParts<Transaction> = {
       streams: store.streams,
       publisher: sharedPublisher(publisher, clock),
@@ -83,40 +77,20 @@ export function createPublishing<Transaction>(
   const checkSchema = createSchemaCheck(context);
   const writer = createTransactionWriter(context, {
     startRelay: outbox,
-    delays,
+    delays: async () => (await delays()).transactional,
     onWritten,
     orderingKeys,
     checkSchema,
   });
   const inOrder = createCallOrder();
   const inStartOrder = createStartOrder();
-  const limited = createLimiter(clock, transactionsAtOnce, transactionMs);
-
-  /**
-   * Writes delayed messages in a transaction of the toolkit's own. After its commit they are
-   * delivered even if this process dies.
-   */
-  const commitDelayed = async (
-    group: readonly Prepared[],
-    calledAtMs: number,
-  ): Promise<Published[]> => {
-    const { store } = await outbox();
-    const later = await delays();
-    const untilMs = clock.monotonicMs() + transactionMs;
-    const work = store.transaction(async (transaction) => {
-      // A frozen process retries too. By then another process may have published the message, and
-      // moved or cancelled it.
-      if (clock.monotonicMs() >= untilMs)
-        throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      return writer.writeOwn(transaction, group, (entries) =>
-        refuseOvertaken(entries, clock.monotonicMs() - calledAtMs),
-      );
-    });
-    const { published, written } = await withTimeout(clock, transactionMs, store.name, work);
-    const haveTasks = await Promise.all(written.map((entry) => later.makeTask(entry)));
-    if (haveTasks.includes(false)) leftCount += 1;
-    return published;
-  };
+  const delayed = createDelayedWrites(context, {
+    background,
+    delays,
+    openOutbox: outbox,
+    writeOwn: writer.writeOwn,
+    onLeft: () => (leftCount += 1),
+  });
 
   /**
    * A message without a stream blocks no other message, and the schema may change before it is due.
@@ -165,12 +139,12 @@ export function createPublishing<Transaction>(
     async later(group, calledAtMs) {
       const refusals = await refusalsOfDelayed(group);
       return () => {
-        const calls = group.map((one) => ({ ...one, ...Promise.withResolvers<Published>() }));
-        const rest = calls.filter(({ unnumbered }) => !refusals.has(unnumbered));
-        if (rest.length > 0)
-          void sendInOrder(rest, (part) => limited(() => commitDelayed(part, calledAtMs)));
-        return calls.map(({ unnumbered, promise }) =>
-          refusals.has(unnumbered) ? Promise.reject(refusals.get(unnumbered)) : promise,
+        const rest = group.filter(({ unnumbered }) => !refusals.has(unnumbered));
+        const results = delayed.write(rest, calledAtMs).values();
+        return group.map(({ unnumbered }) =>
+          refusals.has(unnumbered)
+            ? Promise.reject(refusals.get(unnumbered))
+            : (results.next().value as Promise<Published>),
         );
       };
     },
@@ -226,6 +200,7 @@ export function createPublishing<Transaction>(
     publish,
     send: writer.send,
     cancelWithin: writer.cancel,
+    cancelOwing: delayed.cancelOwing,
     /** How often a call has left outbox entries or missing tasks to a relay. */
     leftCount: () => leftCount,
     flush: async () => (await outbox.opened())?.sequencer.recorded(),
@@ -234,19 +209,4 @@ export function createPublishing<Transaction>(
       await (await context.origin.opened())?.settled();
     },
   };
-}
-
-/**
- * The caller of a publish that stalled before its transaction may have retried elsewhere, and then
- * moved or cancelled the message.
- */
-function refuseOvertaken(entries: readonly LookedUp[], elapsedMs: number): void {
-  if (
-    elapsedMs >= transactionMs &&
-    entries.some(({ nowMs, stored }) => stored && nowMs - stored.writtenAtMs < elapsedMs)
-  )
-    throw new ToolkitError(
-      'STORE_UNAVAILABLE',
-      'the publish took too long, and its delayed message was changed meanwhile',
-    );
 }

@@ -16,7 +16,7 @@ type PublishStep = {
 };
 
 /**
- * A delayed message takes up to four writes, and a commit holds 500 writes in older clients and 10
+ * A delayed message takes up to four writes in a transaction, and a commit holds 500 writes in older clients and 10
  * MiB (`docs/internals/facts.md` B.8).
  */
 const transactionMessages = 100;

@@ -2,8 +2,9 @@ import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, failOwnCall, rethrowUnless } from '../../shared/core/errors.ts';
 import { attribute, type SequenceRef } from '../../shared/core/message.ts';
 import { resolvingRollback } from '../../shared/core/rolled-back.ts';
-import { keptSequenceOf } from '../../shared/delay/decide.ts';
-import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
+import { type CancelOutcome, keptSequenceOf } from '../../shared/delay/decide.ts';
+import { refuseOtherTopic } from '../../shared/delay/decide-ids.ts';
+import { ledgerKeyOf, readable } from '../../shared/delay/ledger.ts';
 import {
   cancelWithin,
   type DelaysWithin,
@@ -95,7 +96,9 @@ export function createTransactionWriter<Transaction>(
       if (!delay || !found) return { unnumbered };
       const { key, topic: target, message } = unnumbered;
       const dueAtMs = dueTimestampOf(delay.when, found.nowMs, delay.name);
-      const request = { id: delay.id, dueAtMs, target, key };
+      const request = { id: delay.id, dueAtMs, target, key, when: delay.when };
+      // Before any write, because the caller may catch the error and commit.
+      if (found.stored) refuseOtherTopic(readable(found.stored), request);
       // The message that it repeats may be in the stream of a further topic.
       const moved = unnumbered.stream === '' ? unnumbered : inStreamOfTopic(unnumbered);
       const { stream } = found.stored?.record.seqRef?.stream === moved.stream ? moved : unnumbered;
@@ -121,38 +124,35 @@ export function createTransactionWriter<Transaction>(
     checkOwn?.(looked);
     const entries = await collection.write();
     context.ownWrites.found(transaction, collection.foundPending);
-    const published: Published[] = [];
-    const keptEntries: Entry[] = [];
-    const requests: Parameters<DelaysWithin<Transaction>['write']>[1][number][] = [];
-    for (const { unnumbered: given, found, request, kept } of planned) {
+    const placed = planned.map(({ unnumbered: given, found, request, kept }) => {
       const unnumbered = collection.stored(given);
       const entry = unnumbered.stream === '' ? undefined : entries.get(collectedIdOf(unnumbered));
       const place = kept
         ? { epoch: kept.epoch, seq: kept.sequence, source: kept.source }
         : entry && { ...entry, source: entry.message?.attributes[attribute.source] };
-      const one = { key: unnumbered.key, ...(place && { sequence: place.seq }) };
-      if (!later || !request) {
-        published.push(one);
-        continue;
-      }
-      if (kept) keptEntries.push(keptEntryOf(unnumbered, kept, found.nowMs));
+      const published = { key: unnumbered.key, ...(place && { sequence: place.seq }) };
+      if (!request) return { published };
       const message = place
         ? numbered(unnumbered, place, kept?.originMs ?? found.nowMs)
         : unnumbered.message;
-      if (found.stored?.record.recurrence && found.stored.record.state === 'pending')
-        context.log.warn(
-          { delayId: request.id },
-          'a delayed message replaces the schedule with the same id; to keep both, give each an id',
-        );
-      requests.push({ found, request: { ...request, message } });
-      published.push({ ...one, id: request.id, dueAt: new Date(request.dueAtMs) });
-    }
-    if (keptEntries.length > 0)
-      await allEnded(
-        keptEntries.map((entry) => streams.setWithin(transaction, delayedIdOf(entry), entry)),
-      );
-    const written = later ? await later.write(transaction, requests, checkOwn !== undefined) : [];
-    return { published, written };
+      const keptEntry = kept && keptEntryOf(unnumbered, kept, found.nowMs);
+      return { published, delay: { found, request: { ...request, message } }, keptEntry };
+    });
+    const written = (
+      await later?.write(
+        transaction,
+        placed.flatMap(({ delay }) => delay ?? []),
+      )
+    )?.values();
+    const writes: Promise<void>[] = [];
+    const results = placed.map(({ published, delay, keptEntry }): Published => {
+      const { record, isRepeat } = (delay && written?.next().value) ?? {};
+      if (keptEntry && !isRepeat)
+        writes.push(streams.setWithin(transaction, delayedIdOf(keptEntry), keptEntry));
+      return record ? { ...published, id: record.id, dueAt: new Date(record.dueAtMs) } : published;
+    });
+    await allEnded(writes);
+    return results;
   };
 
   /**
@@ -181,7 +181,7 @@ export function createTransactionWriter<Transaction>(
       await context.storeSetup.requireRelay();
     for (;;) {
       try {
-        const { published } = await publishWithin(transaction, group, undefined, sender);
+        const published = await publishWithin(transaction, group, undefined, sender);
         parts.onWritten(transaction);
         return published;
       } catch (error) {
@@ -237,10 +237,7 @@ export function createTransactionWriter<Transaction>(
   };
 
   return {
-    /**
-     * For the toolkit's own transaction, whose caller creates the tasks of `written` after the
-     * commit.
-     */
+    /** For the toolkit's own transaction. */
     writeOwn: publishWithin,
     /** For a transaction of the user or of a handler. */
     publish(
@@ -260,10 +257,10 @@ export function createTransactionWriter<Transaction>(
     cancel: (transaction: Transaction, id: string) =>
       inTurn(transaction, async () => {
         await startRelay();
-        const { delayTransactions } = await context.store();
-        const result = await cancelWithin(delayTransactions, system, transaction, id);
+        const outcome = await cancelWithin(await context.store(), system, transaction, id);
         parts.onWritten(transaction);
-        return result;
+        // Without a generation there is no other outcome.
+        return outcome as CancelOutcome;
       }),
     /** For a handler's `send`. */
     send(transaction: Transaction, sender: string, prepare: () => Prepared): Promise<Published> {

@@ -30,7 +30,7 @@ export async function openDelayReceiver<Transaction>(
   runtime: ReceiverContext<Transaction>,
   onInput?: (topic: string) => Promise<void>,
 ): Promise<DelayReceiver> {
-  const { DELAY_LEDGER, DELAY_MODE } = runtime.config.settings;
+  const { DELAY_MODE } = runtime.config.settings;
   const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
   const topicOf = topicsOf(runtime);
   const noteInput = (subscription: string) =>
@@ -44,7 +44,6 @@ export async function openDelayReceiver<Transaction>(
   const handle = createDelay({
     ...parts,
     ...store,
-    ledgerAll: DELAY_LEDGER === 'all',
     handlerless,
     topicOf,
   });

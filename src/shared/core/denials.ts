@@ -37,10 +37,12 @@ export type Denials = ReturnType<typeof createDenials>;
  */
 export function createDenials(clock: Pick<Clock, 'monotonicMs'>) {
   const untilMs = new Map<string, number>();
-  const has = (name: string) =>
-    clock.monotonicMs() < (untilMs.get(name) ?? Number.NEGATIVE_INFINITY);
+  const leftMs = (name: string) =>
+    Math.max((untilMs.get(name) ?? Number.NEGATIVE_INFINITY) - clock.monotonicMs(), 0);
+  const has = (name: string) => leftMs(name) > 0;
   return {
     has,
+    leftMs,
     hasAny: () => [...untilMs.keys()].some(has),
     /** @returns whether this is the first denial of that name */
     add(name: string): boolean {

@@ -8,7 +8,6 @@ import {
   decideAfterCopy,
   decideCancellation,
 } from './decide-cancel-message.ts';
-import { unmatchedMessage } from './decide-id-warnings.ts';
 import { isEndedByRepeat, isLater } from './decide-repeats.ts';
 import {
   deleteReplaced,
@@ -21,7 +20,8 @@ import {
 import type { DelayRecord } from './ledger.ts';
 
 const warnings: Partial<Record<CancellationDecision['outcome'], string>> = {
-  unmatched: unmatchedMessage,
+  unmatched:
+    'cancellation matched no delayed message. It is remembered, in case its message is still on its way. Otherwise the id is wrong: ptk-cancel takes the ptk-delay-id of the message',
   tooLate: 'cancellation too late: the delayed message is already published, or is being published',
   spared:
     'cancellation ignored as a retry, because an earlier cancellation of this id had the same key; give each new cancellation its own ptk-key',

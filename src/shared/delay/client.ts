@@ -21,18 +21,22 @@ import {
 import {
   becameDeadLetter,
   type CallDecision,
+  type CancelOutcome,
   decideAbandon,
   decideCancel,
   decideReschedule,
   neverScheduled,
+  outcomeOfCancel,
+  wasScheduled,
 } from './decide.ts';
-import { unmatchedCall, wasScheduled } from './decide-id-warnings.ts';
+import { missingScheduleId, refuseKeyAsId } from './decide-ids.ts';
 import { checkSchedule } from './decide-schedule.ts';
 import {
   createEntryTask,
   createScheduledTask,
   type DelayRequest,
   type DelayServices,
+  delayOfCall,
   deleteReplaced,
   getEntry,
   nextQueueOf,
@@ -63,7 +67,7 @@ export type DelayedDraft = Omit<Draft, 'deliverAtMs' | 'delayMs'> & {
  * When to publish a message, and under which delay id. Reusing an id replaces its pending message.
  * A recurrence starts at its next occurrence, or at `at` with `everyMs`. Scheduling an existing
  * recurrence again keeps its timing, so a service can do so at every startup. `timeZone` defaults
- * to UTC.
+ * to UTC. A recurrence needs an id.
  */
 export type Schedule = { readonly id?: string } & (
   | When
@@ -84,11 +88,7 @@ export type Delayed = Pick<
   readonly failure?: Failure;
 };
 
-/**
- * `cancelled`: the message was not and will not be published. `tooLate`: it was or will be
- * published; for a recurrence, that occurrence is the last.
- */
-export type Cancelled = { readonly outcome: 'cancelled' | 'tooLate' };
+export type Cancelled = { readonly outcome: CancelOutcome };
 type Rescheduled =
   | { readonly outcome: 'rescheduled'; readonly dueAtMs: number; readonly generation: number }
   | { readonly outcome: 'tooLate' | 'cancelled' | 'unknown' };
@@ -106,12 +106,13 @@ export type Delays = {
    * Resolves once the ledger entry and its task exist. After an error, the message may still be
    * scheduled: retrying with the same id replaces it, and a message without an id is cancelled if
    * the ledger is reachable. Retry a stream message with the same sequence number.
-   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
+   * @throws MALFORMED_MESSAGE, MESSAGE_TOO_LARGE, KEY_CONFLICT, STORE_UNAVAILABLE, SERVICE_UNAVAILABLE
    */
   schedule(draft: WithBody<DelayedDraft>, schedule: Schedule): Promise<Delayed>;
   /**
    * Cancels a delayed message. The id need not be known yet: a message published under it before
    * the cancellation is dropped on arrival.
+   * @throws MALFORMED_MESSAGE if no message has had the id, and a waiting one has it as its key
    */
   cancel(id: string): Promise<Cancelled>;
   reschedule(id: string, at: number | Date | string): Promise<Rescheduled>;
@@ -125,10 +126,7 @@ export type Delays = {
 
 /** For operators, whose page or command may be older than the message that now has the id. */
 export type CheckedDelays = Delays & {
-  cancelSeen(
-    id: string,
-    seen: ExpectedGeneration,
-  ): Promise<Cancelled | Changed | { readonly outcome: 'unknown' }>;
+  cancelSeen(id: string, seen: ExpectedGeneration): Promise<Cancelled | Changed>;
   rescheduleSeen(
     id: string,
     at: number | Date | string,
@@ -144,7 +142,16 @@ export type CheckedDelays = Delays & {
  * await delays.schedule({ data: 'call back' }, { id: 'order-17', inMs: 3_600_000 });
  * await delays.cancel('order-17');
  */
-export function createDelays(parts: DelaysParts): CheckedDelays {
+export const createDelays = (parts: DelaysParts): CheckedDelays => createDelayClient(parts);
+
+/**
+ * @param cancelOwing cancels a message that leaves tombstones, and stores them in the same commit.
+ * Without it, only the message's task publishes them after a crash
+ */
+export function createDelayClient(
+  parts: DelaysParts,
+  cancelOwing?: (id: string, generation?: number) => Promise<(Cancelled | Changed)['outcome']>,
+): CheckedDelays {
   parts = checkedParts('createDelays', parts, {
     ledger: 'ledger',
     scheduler: 'scheduler',
@@ -176,17 +183,15 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     return undefined;
   };
 
-  const warnOfUnmatched = (delayId: string) => log.warn({ delayId }, unmatchedCall);
-
   const cancel = async (
     id: string,
     decide = decideCancel,
     generation?: number,
-    onUnmatched?: (id: string) => void,
-  ): Promise<Cancelled | Changed | { outcome: 'unknown' }> => {
+  ): Promise<Cancelled | Changed> => {
     const opId = system.randomId();
     let { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
-    if (!stored || !wasScheduled(stored.record)) onUnmatched?.(id);
+    if (!wasScheduled(stored?.record) && decide === decideCancel)
+      refuseKeyAsId(id, (await ledger.waitingWithKey?.(id)) ?? []);
     if (!stored) {
       if (generation !== undefined) return { outcome: 'unknown' };
       const put = await putEntry(
@@ -194,10 +199,22 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
         neverScheduled(id, nowMs, opId, system.randomId()),
         'absent',
       );
-      if (put.kind === 'applied') return { outcome: 'cancelled' };
+      if (put.kind === 'applied') return { outcome: 'unknown' };
       stored = put.current;
     }
-    const end = await change(stored, (current) => decide(current, opId), generation);
+    let isOwing = false;
+    const decideAlone = (current: Stored<DelayRecord>): CallDecision => {
+      const decision = decide(current, opId);
+      const { record } = decision;
+      isOwing =
+        Boolean(cancelOwing) &&
+        decide === decideCancel &&
+        current.record.state === 'pending' &&
+        record.owed.length > 0;
+      return isOwing ? { kind: 'cancelled', record } : decision;
+    };
+    const end = await change(stored, decideAlone, generation);
+    if (cancelOwing && isOwing) return { outcome: await cancelOwing(id, generation) };
     if (!end)
       throw new ToolkitError(
         'STORE_UNAVAILABLE',
@@ -209,7 +226,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     // Protection: a cancelled message leaves a tombstone in its stream.
     await publishPendingTombstones(parts, end.record.owed);
     await deleteReplaced(resolved, end.record, end.before);
-    return { outcome: 'cancelled' };
+    return { outcome: outcomeOfCancel(end.record) };
   };
 
   /**
@@ -263,7 +280,7 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
 
   return {
     // Without a generation there is no other outcome.
-    cancel: (id) => cancel(id, decideCancel, undefined, warnOfUnmatched) as Promise<Cancelled>,
+    cancel: (id) => cancel(id) as Promise<Cancelled>,
     reschedule: (id, at) => reschedule(id, at) as Promise<Rescheduled>,
     cancelSeen: (id, { generation }) => cancel(id, decideCancel, generation),
     rescheduleSeen: (id, at, { generation }) => reschedule(id, at, generation),
@@ -271,6 +288,8 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
     async schedule(draft, schedule) {
       refuseIgnored('a schedule', schedule);
       checkSchedule(schedule);
+      const isRecurring = recurrenceOf(schedule) !== undefined;
+      if (isRecurring && schedule.id === undefined) throw missingScheduleId([], 'TOPIC/NAME');
       const id = schedule.id ?? system.randomId();
       const entryKey = ledgerKeyOf(id);
       const { target: named, ...own } = draft;
@@ -288,7 +307,13 @@ export function createDelays(parts: DelaysParts): CheckedDelays {
       for (const { text } of removedInstructionsOf(own.attributes ?? {})) warnOnce(log, text);
       // A generated key is left out, because it differs on every call for the same message.
       const content = hash(JSON.stringify([own.key, contentOf(message)]));
-      const instr = { publishTimeMs: nowMs, messageId: '', key: system.randomId(), content };
+      const instr = {
+        publishTimeMs: nowMs,
+        messageId: '',
+        key: system.randomId(),
+        content,
+        ...(!isRecurring && { delay: delayOfCall(schedule as When) }),
+      };
       const key = message.attributes[attribute.key] ?? '';
       const request = { ...times, id, message, target, key, instr };
       try {

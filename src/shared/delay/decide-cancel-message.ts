@@ -1,8 +1,7 @@
 import { malformed } from '../core/errors.ts';
 import { attribute, type Message } from '../core/message.ts';
 import type { Stored } from '../core/ports.ts';
-import { decideCancel, isActive, maxSeen, neverScheduled } from './decide.ts';
-import { wasScheduled } from './decide-id-warnings.ts';
+import { decideCancel, isActive, maxSeen, neverScheduled, wasScheduled } from './decide.ts';
 import {
   endedBy,
   isEndedByRepeat,

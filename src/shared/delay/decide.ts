@@ -11,11 +11,12 @@ import {
   type OutgoingMessage,
   shardOf,
 } from '../core/message.ts';
-import { shortName } from '../core/names.ts';
 import { withOccurrenceTime } from '../core/occurrence.ts';
 import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
+import { isLeased } from '../core/records.ts';
 import { withAttributes } from '../outbox/decide.ts';
 import { contentOf } from './attributes.ts';
+import { refuseOtherTopic } from './decide-ids.ts';
 import { isLater, withMessageCopy, withRescheduling } from './decide-repeats.ts';
 import {
   type DelayRecord,
@@ -25,25 +26,20 @@ import {
   readable,
   tombstonesOf,
 } from './ledger.ts';
-import { type LedgerRef, nextHop, taskQueueOf } from './tasks.ts';
+import { type LedgerRef, taskQueueOf } from './tasks.ts';
 
 export type DelayPlan =
   | { readonly kind: 'now' }
   /** The message is due too soon for a task, and waits in the function. */
   | { readonly kind: 'hold'; readonly forMs: number }
-  | {
-      readonly kind: 'task';
-      readonly dueAtMs: number;
-      readonly scheduledForMs: number;
-      readonly instruction: string;
-    };
+  | { readonly kind: 'task'; readonly dueAtMs: number; readonly instruction: string };
 
 export type PlanRules = {
   /** The delay for a message without a due time, from its publish time; 0 means no delay. */
   readonly defaultMs: number;
   /** A message that is due within this time of its publish time waits in the function. */
   readonly holdMs: number;
-  /** A message with a ledger entry always gets a task, however soon the message is due. */
+  /** A message with a delay id always gets a task, however soon the message is due. */
   readonly isLedgered: boolean;
 };
 
@@ -51,7 +47,7 @@ export type PlanRules = {
  * Decides how to delay a message. If it is due by its publish time, which Pub/Sub sets, it is
  * published now. Otherwise it gets a task, timed by the queue's clock, or waits in the function for
  * the full delay. A worker's clock therefore cannot release a message early.
- * @param receivedAtMs limits the first hop if the message has no publish time
+ * @param receivedAtMs stands in for a missing publish time
  */
 export function planDelay(
   message: Pick<Message, 'attributes' | 'publishTimeMs'>,
@@ -68,7 +64,7 @@ export function planDelay(
     if (forMs <= 0) return { kind: 'now' };
     if (forMs <= holdMs) return { kind: 'hold', forMs };
   }
-  return { kind: 'task', ...due, scheduledForMs: nextHop(fromMs, due.dueAtMs) };
+  return { kind: 'task', ...due };
 }
 
 /**
@@ -97,6 +93,7 @@ export const maxSeen = 16;
  * Applies an instruction to the entry with its id. The later instruction wins, regardless of
  * processing order.
  * @param calendar needed if `wanted` has a recurrence
+ * @throws KEY_CONFLICT if the id belongs to a message that waits for another topic
  */
 export function decideSchedule(
   current: Stored<DelayRecord> | undefined,
@@ -113,6 +110,8 @@ export function decideSchedule(
     // The entry already records this call, so the response to its write was lost.
     if (instr.key === record.instr.key) return same;
     if (record.seen.includes(instr.key)) return { kind: 'superseded', record };
+    refuseOtherTopic(record, wanted);
+    if (isRepeatedCall(record, wanted)) return same;
     // A call has read the entry that it replaces, so it is later even within the same millisecond.
     const publishTimeMs = Math.max(instr.publishTimeMs, record.instr.publishTimeMs);
     const later = { ...wanted, instr: { ...instr, publishTimeMs } };
@@ -127,6 +126,8 @@ export function decideSchedule(
     const nextMs = record.recurrence && calendar?.next(record.recurrence, afterMs, record.dueAtMs);
     return replace({ ...later, dueAtMs: nextMs ?? dueAtMs });
   }
+  // Not for the redelivery of a message that had the id before.
+  if (isLater(instr, record.instr) || !hasSeen(record, instr)) refuseOtherTopic(record, wanted);
   if (!isLater(instr, record.instr))
     return { kind: isSame(instr, record.instr) ? 'same' : 'superseded', record };
   return isRetry(record, instr.publishTimeMs, dueAtMs, isSame(instr, record.instr))
@@ -167,19 +168,10 @@ export function occurrenceEntryOf(record: DelayRecord, nowMs: number) {
 export const isActive = (entry: Pick<DelayRecord, 'state'> | undefined): boolean =>
   entry?.state === 'pending' || entry?.state === 'releasing';
 
-/**
- * Whether a write ends a message that waited for another topic. A short name stands for that topic
- * in any project.
- */
-export const replacesDelayForAnotherTopic = (
-  { state, recurrence, target }: Pick<DelayRecord, 'state' | 'recurrence' | 'target'>,
-  next: Pick<DelayRecord, 'target'>,
-): boolean =>
-  // A single message that is being released is still published.
-  (recurrence ? isActive({ state }) : state === 'pending') &&
-  target !== next.target &&
-  target !== shortName(next.target) &&
-  shortName(target) !== next.target;
+/** A cancellation that came before its message has an entry, but no topic. */
+export const wasScheduled = <Entry extends Pick<DelayRecord, 'target'>>(
+  entry: Entry | undefined,
+): entry is Entry => entry !== undefined && entry.target !== '';
 
 export const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
@@ -217,6 +209,14 @@ const isSameCall = ({ key, target, instr }: DelayRecord, wanted: RequestedEntry)
   instr.content !== undefined &&
   instr.content === wanted.instr.content;
 
+/** A repeat with the same key, body and delay leaves a waiting message as it is, even a rescheduled one. */
+const isRepeatedCall = (record: DelayRecord, wanted: RequestedEntry): boolean =>
+  isActive(record) &&
+  !record.recurrence &&
+  isSameCall(record, wanted) &&
+  record.instr.delay !== undefined &&
+  record.instr.delay === wanted.instr.delay;
+
 /** Whether the message became a dead letter instead of being published. */
 export const becameDeadLetter = ({
   state,
@@ -232,7 +232,7 @@ const retriedMs = 600_000;
 /**
  * Whether a later message is a publisher's retry of one that was already released. The same due
  * time, now past, can only be a retry. A relative delay restarts with each publish, so the time
- * between the two decides. A pending message is simply replaced by its duplicate.
+ * between the two decides.
  */
 function isRetry(
   record: DelayRecord,
@@ -358,7 +358,7 @@ export const numberOf = ({ target, seqRef }: Pick<DelayRecord, 'target' | 'seqRe
 
 export type CallDecision =
   | { readonly kind: 'write'; readonly record: DelayRecord }
-  | { readonly kind: 'tooLate' | 'cancelled'; readonly record: DelayRecord };
+  | { readonly kind: CancelOutcome; readonly record: DelayRecord };
 
 /**
  * `tooLate`: the message was or will be published. This includes a crashed release, which may have
@@ -424,22 +424,22 @@ export function decideCancelWithin(
   id: string,
   { stored, nowMs }: { readonly stored: Stored<DelayRecord> | undefined; readonly nowMs: number },
   { opId, incarnation }: Pick<DelayRecord, 'opId' | 'incarnation'>,
-): { readonly outcome: 'cancelled' | 'tooLate'; readonly write?: DelayRecord } {
-  if (!stored) return { outcome: 'cancelled', write: neverScheduled(id, nowMs, opId, incarnation) };
+): { readonly outcome: CancelOutcome; readonly write?: DelayRecord } {
+  if (!stored) return { outcome: 'unknown', write: neverScheduled(id, nowMs, opId, incarnation) };
   const { kind, record } = decideCancel(stored, opId);
   if (kind !== 'write') return { outcome: 'tooLate' };
-  return { outcome: record.state === 'cancelled' ? 'cancelled' : 'tooLate', write: record };
+  return { outcome: outcomeOfCancel(record), write: record };
 }
 
-/** Ends the id of a cancellation's mark (**wire**). */
-export const cancelMarkSuffix = '~cancel';
-
 /**
- * Whether a task must exist before a mark is removed. If a cancelled id is scheduled again, the new
- * task is left to that publisher, which may have another release service.
+ * `cancelled`: the message was not and will not be published. `tooLate`: it was or will be
+ * published; for a recurrence, that occurrence is the last. `unknown`: no message has had the id.
  */
-export const markNeedsTask = (markId: string, { state }: Pick<DelayRecord, 'state'>): boolean =>
-  state === 'pending' && !markId.endsWith(cancelMarkSuffix);
+export type CancelOutcome = 'cancelled' | 'tooLate' | 'unknown';
+
+/** @param record the entry after the cancellation */
+export const outcomeOfCancel = ({ state, target }: DelayRecord): CancelOutcome =>
+  state !== 'cancelled' ? 'tooLate' : wasScheduled({ target }) ? 'cancelled' : 'unknown';
 
 /**
  * Abandons a failed schedule call. No tombstone is published, because the caller may retry with the
@@ -454,7 +454,8 @@ export function decideReschedule(
   opId: string,
 ): CallDecision {
   const record = readable(current);
-  if (record.state === 'cancelled') return { kind: 'cancelled', record };
+  if (record.state === 'cancelled')
+    return { kind: wasScheduled({ target: record.target }) ? 'cancelled' : 'unknown', record };
   return record.state === 'pending'
     ? { kind: 'write', record: rescheduled(record, dueAtMs, current.nowMs, opId) }
     : { kind: 'tooLate', record };
@@ -514,9 +515,9 @@ export function decideRelease(
   // Protection: a task of an older generation publishes nothing.
   if (record.generation > task.generation) return { kind: 'rearm', record };
   if (task.hasMoreHops) return { kind: 'hop', record };
-  const leaseEndsMs = writtenAtMs + record.leaseMs;
-  if (record.state === 'releasing' && nowMs < leaseEndsMs)
-    return { kind: 'busy', retryAfterMs: leaseEndsMs - nowMs };
+  // A back-off does not bind a task, whose queue has its own.
+  if (isLeased(current))
+    return { kind: 'busy', retryAfterMs: writtenAtMs + record.leaseMs - nowMs };
   return { kind: 'claim', record: claimed(record, task.runId, task.leaseMs) };
 }
 
@@ -560,13 +561,5 @@ export const rearmed = (
  * Whether a repair may recreate an entry's task: it is pending or its release lease has expired,
  * and it is unchanged for `graceMs`.
  */
-export function awaitsTask(
-  { record, nowMs, writtenAtMs }: Stored<DelayRecord>,
-  graceMs: number,
-): boolean {
-  if (nowMs < writtenAtMs + graceMs) return false;
-  return (
-    record.state === 'pending' ||
-    (record.state === 'releasing' && nowMs >= writtenAtMs + record.leaseMs)
-  );
-}
+export const awaitsTask = (stored: Stored<DelayRecord>, graceMs: number): boolean =>
+  stored.nowMs >= stored.writtenAtMs + graceMs && isActive(stored.record) && !isLeased(stored);

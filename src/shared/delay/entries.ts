@@ -1,3 +1,4 @@
+import { dueTimestampOf, type When } from '../core/due.ts';
 import { rethrowUnless, textOf } from '../core/errors.ts';
 import { publishTombstone, sourcedSequenceOf, tombstoneFor } from '../core/forwarded-messages.ts';
 import { logFailure } from '../core/log-failure.ts';
@@ -22,6 +23,7 @@ import {
   versionOrAbsent,
 } from '../core/records.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
+import { contentOf } from './attributes.ts';
 import {
   decideSchedule,
   dropsOccurrence,
@@ -29,12 +31,13 @@ import {
   occurrenceEntryOf,
   queueFor,
   rearmed,
-  replacesDelayForAnotherTopic,
 } from './decide.ts';
 import {
+  attributesOf,
   type DelayLedger,
   type DelayRecord,
   entryRetentionMs,
+  hasTask,
   ledgerKeyOf,
   type PendingTombstone,
   packedOf,
@@ -127,6 +130,27 @@ export type DelayRequest = Pick<
   readonly message: OutgoingMessage;
 };
 
+/** A single message that a call delays. */
+export type CallRequest = Omit<DelayRequest, 'instr' | 'recurrence'> & { readonly when: When };
+
+/** What a call asked for, whenever it was made: its delay or its due time. */
+export const delayOfCall = (when: When): number => dueTimestampOf(when, 0);
+
+export function requestOfCall(
+  { randomId }: System,
+  { when, ...request }: CallRequest,
+  nowMs: number,
+): DelayRequest {
+  const instr = {
+    publishTimeMs: nowMs,
+    messageId: '',
+    key: randomId(),
+    content: contentOf(request.message),
+    delay: delayOfCall(when),
+  };
+  return { ...request, instr, recurrence: null };
+}
+
 export type Scheduled = { readonly record: DelayRecord } & (
   | {
       readonly kind: 'written';
@@ -140,24 +164,27 @@ export type Scheduled = { readonly record: DelayRecord } & (
  * Writes the entry, unless it already holds the same or a later instruction. `createScheduledTask`
  * then creates its task.
  * @param current the stored entry, if already read
- * @throws MESSAGE_TOO_LARGE, STORE_UNAVAILABLE, RECORD_UNREADABLE
+ * @param check sees each entry before it is replaced, and may throw
+ * @throws MESSAGE_TOO_LARGE, KEY_CONFLICT, STORE_UNAVAILABLE, RECORD_UNREADABLE
  */
 export async function scheduleEntry(
   parts: EntryParts,
   request: DelayRequest,
   nowMs: number,
   current?: Stored<DelayRecord>,
+  check?: (stored: Stored<DelayRecord>) => void,
 ): Promise<Scheduled> {
   const wanted = await requestedEntryOf(parts, request, nowMs);
   for (let stored = current; ;) {
     const { kind, record: decided } = decideSchedule(stored, wanted, parts.calendar);
     if (stored && kind !== 'write') return { kind, record: decided, stored };
+    if (stored) check?.(stored);
     const before = stored?.record;
     if (before && dropsOccurrence(before, decided)) await finishOccurrence(parts, before, nowMs);
     const record = await flushOlderTombstones(parts, decided, before);
     const put = await putEntry(parts, record, versionOrAbsent(stored));
     if (put.kind === 'applied') {
-      warnIfOtherTopicEnds(parts.log, before, record);
+      warnIfScheduleEnds(parts.log, before, record);
       return { kind: 'written', record, version: put.version, before };
     }
     stored = put.current;
@@ -175,16 +202,15 @@ async function finishOccurrence(parts: EntryParts, record: DelayRecord, nowMs: n
   await createScheduledTask(parts, await scheduleEntry(parts, request, nowMs));
 }
 
-/** Ids are shared by all topics and services of a database, so this is usually an accident. */
-export function warnIfOtherTopicEnds(
+export function warnIfScheduleEnds(
   log: Log,
   before: DelayRecord | undefined,
   record: DelayRecord,
 ): void {
-  if (before && replacesDelayForAnotherTopic(before, record))
+  if (before?.recurrence && before.state === 'pending' && !record.recurrence)
     log.warn(
-      { delayId: record.id, topic: record.target, replacedTopic: before.target },
-      "this id was in use for another topic, whose schedule or delayed message is replaced; to keep both, give each its own id, such as TOPIC/NAME, and schedule the other topic's again",
+      { delayId: record.id },
+      'a delayed message replaces the schedule with the same id; to keep both, give each an id',
     );
 }
 
@@ -219,7 +245,7 @@ export async function requestedEntryOf(
  * Publishes and removes the tombstones that were already owed. Otherwise a repeatedly replaced
  * entry would keep growing.
  */
-export async function flushOlderTombstones(
+async function flushOlderTombstones(
   parts: Pick<EntryParts, 'publisher' | 'log'>,
   record: DelayRecord,
   before: DelayRecord | undefined,
@@ -238,7 +264,7 @@ export async function createScheduledTask(parts: EntryParts, scheduled: Schedule
   const { kind, record } = scheduled;
   if (record.state !== 'pending') return;
   // The entry's queue may never have existed.
-  if (kind !== 'written' && !parts.queues.includes(record.queue)) {
+  if (kind !== 'written' && hasTask(record) && !parts.queues.includes(record.queue)) {
     const stored = (await rearm(parts, scheduled.stored))
       ? undefined
       : await getEntry(parts, record.id);
@@ -285,17 +311,10 @@ export async function createUnnamedTask(parts: EntryParts, scheduled: Scheduled)
     );
 }
 
-/** Creates the first task of an entry's generation. */
-export function createEntryTask(
-  scheduler: Pick<Scheduler, 'schedule' | 'ledgerLocation'>,
-  record: DelayRecord,
-  named?: Partial<Pick<Task, 'id' | 'onTaken'>>,
-): Promise<void> {
-  const { id, incarnation, generation, dueAtMs, armedAtMs, target, key, queue } = record;
-  const ledger = { id, incarnation, generation };
-  const scheduledForMs = nextHop(armedAtMs, dueAtMs);
-  const { ledgerLocation } = scheduler;
-  const body: TaskBody = {
+/** The body of the first task of an entry's generation. */
+export function taskBodyOf(record: DelayRecord, ledgerLocation?: string): TaskBody {
+  const { id, incarnation, generation, dueAtMs, armedAtMs, target, key } = record;
+  return {
     ...packedOf(record),
     v: 1,
     source: '',
@@ -303,12 +322,26 @@ export function createEntryTask(
     instruction: '',
     hop: 1,
     dueAtMs,
-    scheduledForMs,
+    scheduledForMs: nextHop(armedAtMs, dueAtMs),
     target,
-    ledger,
+    ledger: { id, incarnation, generation },
     ...(ledgerLocation && { ledgerLocation }),
   };
-  return createDelayTask(scheduler, [queue], body, named);
+}
+
+/** Creates that task, if the entry has a queue. */
+export async function createEntryTask(
+  scheduler: Pick<Scheduler, 'schedule' | 'ledgerLocation'>,
+  record: DelayRecord,
+  named?: Partial<Pick<Task, 'id' | 'onTaken'>>,
+): Promise<void> {
+  if (hasTask(record))
+    await createDelayTask(
+      scheduler,
+      [record.queue],
+      taskBodyOf(record, scheduler.ledgerLocation),
+      named,
+    );
 }
 
 export const nextQueueOf = (
@@ -344,6 +377,7 @@ const maxLiveHops = 4;
  * @param nowMs the time by the service's clock
  */
 export function taskNamesOf(record: DelayRecord, nowMs: number): { queue: string; id: string }[] {
+  if (!hasTask(record)) return [];
   const { armedAtMs, dueAtMs, queue } = record;
   // Include the hop after the current hop, because the queue's clock may be ahead.
   const last = Math.min(hopsOf(armedAtMs, dueAtMs), hopsOf(armedAtMs, nowMs) + 1);
@@ -391,8 +425,8 @@ export async function publishPendingTombstones(
   parts: Pick<EntryParts, 'publisher' | 'log'>,
   owed: readonly PendingTombstone[],
 ): Promise<void> {
-  for (const { target, key, seqRef, reason, attributes = [] } of owed) {
-    const ofMessage = Object.fromEntries(attributes.map(({ name, value }) => [name, value]));
-    await publishTombstone(parts, target, tombstoneFor(key, seqRef, reason, ofMessage));
+  for (const one of owed) {
+    const { target, key, seqRef, reason } = one;
+    await publishTombstone(parts, target, tombstoneFor(key, seqRef, reason, attributesOf(one)));
   }
 }

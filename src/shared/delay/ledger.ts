@@ -18,6 +18,8 @@ export type Instruction = {
   readonly key: string;
   /** A digest of the message content. A stored entry may lack it, and then matches any content. */
   readonly content?: string;
+  /** For a call: the delay that it asked for in ms, or its due time. A stored entry may lack it. */
+  readonly delay?: number;
 };
 
 export type Publication = Pick<Instruction, 'publishTimeMs' | 'messageId'>;
@@ -42,6 +44,9 @@ export type PendingTombstone = {
    */
   readonly attributes?: readonly { readonly name: string; readonly value: string }[];
 };
+
+export const attributesOf = ({ attributes = [] }: PendingTombstone) =>
+  Object.fromEntries(attributes.map(({ name, value }) => [name, value]));
 
 /** The tombstone for a message that will not be published; none if it has no sequence number. */
 export function tombstonesOf(
@@ -91,8 +96,9 @@ export type DelayRecord = Revised & {
   /** Up to eight cancellations and earlier messages; see `decide-repeats.ts`. */
   readonly copies?: readonly Copies[];
   readonly opId: string;
+  /** The lease of `runId`; if no run holds a `releasing` entry, its back-off. */
   readonly leaseMs: number;
-  /** Full name of the queue that holds the task. */
+  /** Full name of the queue that holds the task, or a result of `noQueueOf`. */
   readonly queue: string;
   readonly shard: number;
   readonly recurrence: Recurrence | null;
@@ -105,6 +111,11 @@ export type DelayRecord = Revised & {
    */
   readonly failure?: Failure | null;
 };
+
+const noQueue = '/locations/database/queues/ptk-tick';
+/** The `queue` of an entry that gets no task (**wire**). */
+export const noQueueOf = (projectId: string): string => `projects/${projectId}${noQueue}`;
+export const hasTask = ({ queue }: Pick<DelayRecord, 'queue'>): boolean => !queue.endsWith(noQueue);
 
 /** The failure of an entry whose release is being retried, as a member to spread. */
 export const releaseFailureIn = ({
@@ -182,6 +193,12 @@ export interface DelayLedger extends RecordStore<DelayRecord> {
    * @throws STORE_UNAVAILABLE
    */
   count(state: DelayState, dueBeforeMs?: number): Promise<number>;
+  /**
+   * Some of the pending or releasing entries whose message has this key. Without it, a cancellation
+   * cannot tell that it was given a key.
+   * @throws STORE_UNAVAILABLE
+   */
+  waitingWithKey?(key: string): Promise<readonly DelayRecord[]>;
 }
 
 const pageSize = 100;

@@ -5,7 +5,7 @@ import {
   type Verdict,
   type VerdictHandler,
 } from '../core/delivery.ts';
-import { malformed, ToolkitError } from '../core/errors.ts';
+import { invalid, malformed, ToolkitError } from '../core/errors.ts';
 import { forwarded, sourcedSequenceOf } from '../core/forwarded-messages.ts';
 import { checkedParts } from '../core/guards.ts';
 import {
@@ -50,28 +50,20 @@ import {
   scheduleEntry,
 } from './entries.ts';
 import { type DelayLedger, tombstonesOf } from './ledger.ts';
-import { keepMsUntil, pack } from './payloads.ts';
-import { createDelayTask, encodeMessage, taskId, taskQueueOf } from './tasks.ts';
+import { encodeMessage, taskId, taskQueueOf } from './tasks.ts';
 
 export type DelayParts = Targets &
   Pick<DelayServices, 'publisher' | 'queues' | 'system' | 'log' | 'options'> & {
     readonly scheduler: Pick<Scheduler, 'schedule' | 'remove'>;
-    /**
-     * Stores messages by their `ptk-delay-id`. Without a ledger, a message with that attribute
-     * becomes a dead letter.
-     */
+    /** Stores every delayed message. Required, unless `handlerless` is set. */
     readonly ledger?: DelayLedger;
-    /**
-     * Whether every delayed message gets a ledger entry, using its task name if it has no id.
-     * Default: `true`. A message without an entry cannot be corrected, and is lost if its task is
-     * deleted.
-     */
-    readonly ledgerAll?: boolean;
+    /** Has no effect: every message gets a ledger entry. */
+    readonly ledgerAll?: true;
     /** Stores messages that are too large for a task. Without it, they become dead letters. */
     readonly payloads?: PayloadStore;
     /**
-     * Deduplicates messages that are due too soon for a task. Without this store or ledger entries,
-     * each redelivery publishes them again.
+     * Deduplicates messages that are due too soon for a task. Without this store they get a task; with
+     * `handlerless`, each redelivery publishes them again.
      */
     readonly store?: RecordStore<DedupRecord>;
     /**
@@ -100,13 +92,21 @@ const furthestTaskMs = 720 * 3_600_000;
  * delivered. A message without a due time is forwarded immediately, unless `defaultMs` is set. A
  * message with `ptk-cancel` cancels the delayed message of that id, and is not forwarded.
  * @example
- * const handle = createDelay({ publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
+ * const handle = createDelay({ ledger, publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
  */
 export function createDelay(parts: DelayParts): VerdictHandler {
-  parts = checkedParts('createDelay', parts, { scheduler: 'scheduler', publisher: 'publisher' });
+  parts = checkedParts('createDelay', parts, {
+    scheduler: 'scheduler',
+    publisher: 'publisher',
+    ...(!parts?.handlerless && { ledger: 'ledger' }),
+  });
+  if (!parts.handlerless && Object(parts).ledgerAll === false)
+    throw invalid(
+      'createDelay: remove ledgerAll: false, because a message without a ledger entry is lost with its task',
+    );
   const resolved = resolveDelayParts(parts);
-  const { publisher, scheduler, queues, ledger, payloads, system, log } = resolved;
+  const { publisher, scheduler, queues, ledger, system, log } = resolved;
   const { defaultMs, holdMs, leaseMs, storeTimeoutMs } = resolved;
   const { clock } = system;
   const entryParts = parts.handlerless || !ledger ? undefined : { ...resolved, ledger };
@@ -119,7 +119,6 @@ export function createDelay(parts: DelayParts): VerdictHandler {
       log,
       options: { leaseMs, storeTimeoutMs, ttlSeconds },
     });
-  const ledgerAll = entryParts !== undefined && parts.ledgerAll !== false;
 
   const deliver = async (message: Message): Promise<Verdict> => {
     warnOfMisspelledAttributes(log, message);
@@ -130,11 +129,11 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const target = targetOf(message, parts);
     const delayId = message.attributes[attribute.delayId];
     if (delayId !== undefined && !entryParts)
-      throw malformed(`${attribute.delayId} is set, but no ledger is configured`);
+      throw malformed(`${attribute.delayId} is set, but a handler-less task cannot be changed`);
     // Without a store, only the ledger records whether a message was published.
     const rules = {
       defaultMs: await defaultFor(message, target),
-      holdMs: ledgerAll && !once ? 0 : holdMs,
+      holdMs: entryParts && !once ? 0 : holdMs,
       isLedgered: delayId !== undefined,
     };
     const publishTimeMs = firstPublishedMs(message);
@@ -156,49 +155,28 @@ export function createDelay(parts: DelayParts): VerdictHandler {
         : send());
       return ack('processed');
     }
-    const { dueAtMs, scheduledForMs } = plan;
-    const source = message.subscription;
+    const { dueAtMs } = plan;
     // One message may go to several targets, and several senders may derive one key.
     const sender = senderOf(message, key);
     const instruction = `${plan.instruction}${target === parts.finalTopic ? '' : ` to ${target}`}${sender ? ` from ${sender}` : ''}`;
-    const identity = { source, key, instruction, hop: 1 };
-    const id = delayId ?? taskId({ ...identity, delayCount });
-    if (entryParts && (ledgerAll || delayId !== undefined)) {
-      const instr = {
-        publishTimeMs: publishTimeMs ?? clock.nowMs(),
-        messageId: message.messageId,
-        key: instructionKey(key, instruction, delayCount),
-        content: contentOf(outgoing),
-      };
-      const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing, instr };
-      const armTask = delayId === undefined ? createUnnamedTask : createScheduledTask;
-      return scheduleById(entryParts, message, request, armTask);
-    }
-    if (parts.handlerless) return schedulePublish(message, id, dueAtMs, target, released);
-    const packed = await pack(
-      payloads,
-      outgoing,
-      [source, key, instruction, delayCount],
-      keepMsUntil(dueAtMs, clock.nowMs()),
-    );
-    const to = target === parts.finalTopic ? {} : { target };
-    const count = 'payload' in packed ? { delayCount } : {};
-    const body = {
-      v: 1,
-      ...identity,
-      dueAtMs,
-      scheduledForMs,
-      ...to,
-      ...packed,
-      ...count,
-    } as const;
-    await createDelayTask(scheduler, queues, body);
-    return ack('scheduled');
+    const id =
+      delayId ?? taskId({ source: message.subscription, key, instruction, delayCount, hop: 1 });
+    if (!entryParts) return schedulePublish(message, id, dueAtMs, target, released);
+    const instr = {
+      publishTimeMs: publishTimeMs ?? clock.nowMs(),
+      messageId: message.messageId,
+      key: instructionKey(key, instruction, delayCount),
+      content: contentOf(outgoing),
+    };
+    const request = { id, dueAtMs, target, key, recurrence: null, message: outgoing, instr };
+    const armTask = delayId === undefined ? createUnnamedTask : createScheduledTask;
+    return scheduleById(entryParts, message, request, armTask);
   };
 
   const cancel = (message: Message, key: string, id: string): Promise<Verdict> => {
     checkCancellation(message);
-    if (!entryParts) throw malformed(`${attribute.cancel} is set, but no ledger is configured`);
+    if (!entryParts)
+      throw malformed(`${attribute.cancel} is set, but a handler-less task cannot be changed`);
     const sender = senderOf(message, key);
     const instr = {
       publishTimeMs: firstPublishedMs(message) ?? clock.nowMs(),

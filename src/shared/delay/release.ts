@@ -1,5 +1,5 @@
 import { createByteLimiter } from '../core/byte-limiter.ts';
-import { verdictOfError } from '../core/delivery.ts';
+import { lacksRole } from '../core/denials.ts';
 import {
   errorCodeOf,
   type Failure,
@@ -11,21 +11,22 @@ import {
 import { checkedParts } from '../core/guards.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { attribute, type OutgoingMessage } from '../core/message.ts';
-import { grpcNames } from '../core/names.ts';
+import { grpcNames, shortName } from '../core/names.ts';
 import type { PayloadRef, Stored, Version } from '../core/ports.ts';
 import { versionOrAbsent } from '../core/records.ts';
 import { createIdempotent, type Idempotent } from '../dedup/idempotent.ts';
 import { messageToRelease } from './attributes.ts';
-import { deadLettered, lastAttempt } from './dead-letters.ts';
+import { deadLettered, finalVerdictOf, lastAttempt } from './dead-letters.ts';
 import {
   awaitsTask,
+  claimed,
   decideRelease,
   fired,
   freed,
   keyAtRelease,
-  queueFor,
   recurring,
 } from './decide.ts';
+import { backOffAfter } from './decide-due.ts';
 import type {
   DispatchedTask,
   ReadTask,
@@ -36,16 +37,21 @@ import type {
 import {
   createEntryTask,
   getEntry,
+  nextQueueOf,
   publishPendingTombstones,
   putEntry,
+  type QueueChoice,
   rearm,
   resolveDelayParts,
+  taskBodyOf,
 } from './entries.ts';
 import { type DelayRecord, packedOf, tombstonesOf } from './ledger.ts';
 import { keepLonger, keepMsUntil, unpack } from './payloads.ts';
 import {
   createNextHopTask,
+  encodeTask,
   type LedgerRef,
+  ledgerTaskId,
   readTask,
   releaseConsumer,
   type TaskBody,
@@ -78,7 +84,11 @@ type Releasing = ResolvedReleaseParts & {
  * const release = createRelease({ ledger, payloads, store, scheduler, queues, publisher, finalTopic, calendar, deadLetters, system, log });
  * const { kind } = await release({ id: taskName, queue: queueName, body: request.body, attempt: 1 });
  */
-export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Promise<Released> {
+export const createRelease = (parts: ReleaseParts): ((task: DispatchedTask) => Promise<Released>) =>
+  createReleaser(parts).dispatch;
+
+/** Releases messages for their tasks, and for a process that has found them due. */
+export function createReleaser(parts: ReleaseParts & QueueChoice) {
   parts = checkedParts('createRelease', parts, {
     store: 'records',
     ledger: 'ledger',
@@ -105,10 +115,12 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
 
   const room = createByteLimiter(maxPayloadBytes);
 
-  return async ({ body: text, ...dispatched }) => {
+  const enter = (payload: PayloadRef | null | undefined) =>
+    new Promise<() => void>((begin) => room.enter(payload?.bytes ?? 0, begin));
+
+  const dispatch = async ({ body: text, ...dispatched }: DispatchedTask): Promise<Released> => {
     const task: ReadTask = { ...dispatched, text, ...readTask(text) };
-    const payloadBytes = task.body && 'payload' in task.body ? task.body.payload.bytes : 0;
-    const leave = await new Promise<() => void>((begin) => room.enter(payloadBytes, begin));
+    const leave = await enter(task.body && 'payload' in task.body ? task.body.payload : undefined);
     try {
       return await (task.body?.ledger
         ? releaseEntry(releasing, task, task.body, task.body.ledger)
@@ -124,6 +136,34 @@ export function createRelease(parts: ReleaseParts): (task: DispatchedTask) => Pr
       leave();
     }
   };
+
+  /**
+   * Claims an entry that is due.
+   * @returns the rest of its release, which must be called; `undefined` if the entry has changed
+   */
+  const claim = async (stored: Stored<DelayRecord>) => {
+    const leave = await enter(stored.record.payload);
+    const record = claimed(stored.record, system.randomId(), leaseMs);
+    const put = await putEntry(releasing, record, stored.version).catch((error: unknown) => {
+      leave();
+      throw error;
+    });
+    if (put.kind === 'outdated') return void leave();
+    const own = { ...put, record, nowMs: stored.nowMs, backOffMs: backOffAfter(stored.record) };
+    return async (): Promise<Released> => {
+      const end = await publishEntry(releasing, () => taskOf(record), own).finally(leave);
+      return end.kind === 'outdated' ? { kind: 'ended' } : end;
+    };
+  };
+
+  return { dispatch, claim };
+}
+
+/** The last task that an entry could have, so that its dead letter is the same whoever writes it. */
+function taskOf(record: DelayRecord): ReadTask {
+  const body = { ...taskBodyOf(record), scheduledForMs: record.dueAtMs };
+  const text = Buffer.from(encodeTask(body)).toString();
+  return { id: ledgerTaskId(record, 1), queue: shortName(record.queue), attempt: 1, body, text };
 }
 
 /**
@@ -224,7 +264,12 @@ async function releaseEntry(
         const end =
           put.kind === 'outdated'
             ? put
-            : await publishEntry(parts, task, { ...put, record, nowMs: current?.nowMs ?? 0 });
+            : await publishEntry(parts, () => task, {
+                ...put,
+                record,
+                nowMs: current?.nowMs ?? 0,
+                backOffMs: backOffAfter(current?.record ?? record),
+              });
         if (end.kind !== 'outdated') return end;
         current = end.current;
       }
@@ -251,6 +296,8 @@ type ClaimedEntry = {
   readonly version: Version;
   readonly sentAtMs: number;
   readonly nowMs: number;
+  /** The wait after a failure. */
+  readonly backOffMs: number;
 };
 /** Another run holds the entry now. */
 type Outdated = { readonly kind: 'outdated'; readonly current: Stored<DelayRecord> | undefined };
@@ -258,10 +305,10 @@ type Outdated = { readonly kind: 'outdated'; readonly current: Stored<DelayRecor
 /** Publishes the message of a claimed entry (R2) and records the result (R3). */
 async function publishEntry(
   parts: Releasing,
-  task: ReadTask,
+  task: () => ReadTask,
   claim: ClaimedEntry,
 ): Promise<Released | Outdated> {
-  const { payloads, publisher, scheduler, queues, system, log } = parts;
+  const { payloads, publisher, scheduler, system, log } = parts;
   const { record, nowMs } = claim;
   let message: OutgoingMessage | undefined;
   let nextDueAtMs: number | undefined;
@@ -287,15 +334,16 @@ async function publishEntry(
     end = { kind: 'published', messageId };
   } catch (error) {
     try {
-      if (verdictOfError(error).kind === 'deadLetter')
-        await publishPendingTombstones(
-          parts,
-          tombstonesOf(record, 'deadLetter', message ?? record.message),
-        );
-      end = await deadLettered(parts, task, error, message);
+      finalVerdictOf(error);
+      const owed = tombstonesOf(record, 'deadLetter', message ?? record.message);
+      await publishPendingTombstones(parts, owed);
+      end = await deadLettered(parts, task(), error, message);
     } catch (failure) {
-      // Release the lease so that the next dispatch need not wait for it to expire.
-      await putOwn(parts, claim, (own) => freed(own, { failure: releaseFailureOf(failure) })).catch(
+      // Protection: a denied process keeps no other from an entry.
+      const leaseMs = lacksRole(failure) ? 0 : claim.backOffMs;
+      await putOwn(parts, claim, (own) =>
+        freed(own, { failure: releaseFailureOf(failure), leaseMs }),
+      ).catch(
         logFailure(log, 'warn', 'entry not freed; its lease will end', { delayId: record.id }),
       );
       throw failure;
@@ -304,7 +352,7 @@ async function publishEntry(
   const messageId = end.kind === 'published' ? end.messageId : '';
   const put = await putOwn(parts, claim, (own) =>
     own.recurrence && nextDueAtMs !== undefined
-      ? { ...recurring(own, messageId, nextDueAtMs), queue: queueFor(own, queues) }
+      ? { ...recurring(own, messageId, nextDueAtMs), queue: nextQueueOf(parts, own) }
       : fired(own, messageId),
   );
   if (put.kind === 'outdated') {

@@ -11,7 +11,14 @@ import {
   resolveDelayParts,
   taskNamesOf,
 } from './entries.ts';
-import { type DelayState, type Listed, pagesOf, readable, releaseFailureIn } from './ledger.ts';
+import {
+  type DelayState,
+  hasTask,
+  type Listed,
+  pagesOf,
+  readable,
+  releaseFailureIn,
+} from './ledger.ts';
 import { keepLonger, keepMsUntil } from './payloads.ts';
 import { graceMs } from './task-checks.ts';
 
@@ -35,7 +42,7 @@ export type Repaired = {
   readonly rearmed: number;
   /**
    * Entries that are overdue although their task exists, which indicates a paused or backlogged
-   * queue.
+   * queue, or that need no task.
    */
   readonly overdue: number;
   /**
@@ -80,6 +87,7 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
     stored,
   }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
     const { id, dueAtMs } = readable(stored);
+    if (!hasTask(stored.record)) return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
     for (const name of taskNamesOf(stored.record, stored.nowMs))
       if (await scheduler.exists(name))
         return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;

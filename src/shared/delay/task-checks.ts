@@ -2,7 +2,7 @@ import type { Scheduler, Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import { awaitsTask } from './decide.ts';
 import { taskNamesOf } from './entries.ts';
-import { type DelayLedger, type DelayRecord, ledgerKeyOf } from './ledger.ts';
+import { type DelayLedger, type DelayRecord, hasTask, ledgerKeyOf } from './ledger.ts';
 
 /**
  * Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and
@@ -34,6 +34,7 @@ const samplesAheadMs = [0, 1, 24, 7 * 24, 30 * 24, 180 * 24].map((hours) => hour
 
 export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists']): TaskChecks {
   const lacksTask = async (key: string, stored: Stored<DelayRecord>) => {
+    if (!hasTask(stored.record)) return false;
     for (const name of taskNamesOf(stored.record, stored.nowMs))
       if (await exists(name)) return false;
     // The task may have done its work since the first read.

@@ -3,6 +3,7 @@ import { type Denials, HeldError, lacksRole } from '../core/denials.ts';
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { Lease } from '../core/lease.ts';
 import { logFailure } from '../core/log-failure.ts';
+import { attribute } from '../core/message.ts';
 import { checkedMessage, checkedText } from '../core/message-limits.ts';
 import { type Options, readOptions } from '../core/options.ts';
 import type { Log, Publisher, RecordStore, System } from '../core/ports.ts';
@@ -298,8 +299,14 @@ export async function publishClaimed(
         return 'done';
       }
       if (isPermanentPublishError(error) && entries.length > 1) return 'split';
-      await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
-      return 'done';
+      if (!isPermanentPublishError(error) || !entries.some(isTombstone)) {
+        await Promise.all(entries.map((pending) => noteFailure(parts, pending, error, turn)));
+        return 'done';
+      }
+      // As in `publishTombstone`: no retry of a dead letter could succeed.
+      const fields = { topic: entries[0]?.entry.topic, reason: textOf(error) };
+      parts.log.error(fields, 'a number was not given back to its stream');
+      messageIds = [];
     }
     // The mark is conditional on the version: an entry that was added again meanwhile still has to
     // be published.
@@ -350,6 +357,9 @@ export async function relayUnordered(
   }
   return turn;
 }
+
+const isTombstone = ({ entry }: PendingEntry): boolean =>
+  entry.message?.attributes?.[attribute.tombstone] !== undefined;
 
 /** Entries that are published together, or a single invalid entry with its `error`. */
 type RelayRequest = { readonly entries: readonly PendingEntry[]; readonly error?: unknown };

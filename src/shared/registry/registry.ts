@@ -85,6 +85,13 @@ export type Registry = {
   readonly reads: number;
 };
 
+/** Whether a service has had CPU for due work within a day: it pulls, or a schedule calls it. */
+export const mayReleaseDelays = ({ subscriptions }: Registry, nowMs: number): boolean =>
+  subscriptions.some(
+    ({ lacksTicks, lastSeenAtMs, service }) =>
+      !lacksTicks && service.program !== 'dedup' && nowMs - lastSeenAtMs < tickWithinMs,
+  );
+
 /**
  * Reads the registry with one query, and the pauses with one read. Consumer names are arbitrary user strings; every other string
  * is free of control characters.

@@ -13,7 +13,7 @@ import { firestoreRecordStore } from './records.ts';
 import { unchangedSince } from './versions.ts';
 
 const hourMs = 3_600_000;
-/** Bounds the two queries that also return documents of other processes. */
+/** Bounds the query that also returns documents of other processes. */
 const maxScanned = 2_000;
 
 /** The lock is a coordination record. */
@@ -54,13 +54,11 @@ export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): 
       .where('hourAt', '>=', new Date(sinceMs - hourMs))
       .where('hourAt', '<=', new Date(sinceMs + hourMs))
       .orderBy('hourAt', 'desc');
-    const [marks, counts, ...others] = await Promise.all([
-      found(collection('ptk-untasked').limit(maxScanned), 'entry'),
+    const [counts, ...others] = await Promise.all([
       found(hours.limit(maxScanned), 'counts'),
       ...own.map((query) => found(query)),
     ]);
     return [
-      ...marks.filter((mark) => entries.includes(mark.get('entry'))),
       ...counts.filter((count) =>
         Object.keys(count.get('counts') ?? {}).some((label) => label.startsWith(`${scope}~`)),
       ),

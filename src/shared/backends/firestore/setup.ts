@@ -32,6 +32,7 @@ export async function checkFirestoreSetup(
         what: `indexes of ${[...tables].join(', ')} are missing or still being built; unless Terraform manages them, this command applies all indexes and TTL policies`,
         command: migrateCommandFor(projectId, db.databaseId, prefix),
         stopsRelay: tables.has(`${prefix}ptk-outbox`),
+        stopsDelays: tables.has(`${prefix}ptk-delays`),
       },
     ];
   } catch (error) {

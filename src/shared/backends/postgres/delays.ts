@@ -1,40 +1,81 @@
-import type { Version } from '../../core/ports.ts';
-import { isReadable } from '../../core/records.ts';
+import { tryParseJson } from '../../core/json.ts';
+import { keyHashOf } from '../../core/message.ts';
+import { isActive } from '../../delay/decide.ts';
+import type { WaitingEntry, WaitingState } from '../../delay/decide-due.ts';
+import type { LedgerRange, WaitingEntries } from '../../delay/due-entries.ts';
 import {
   type DelayLedger,
   type DelayRecord,
   entryRetentionMs,
+  type LedgerPageCursor,
   ledgerKeyOf,
 } from '../../delay/ledger.ts';
-import type { DelayTransactions, TaskMark } from '../../delay/transactional.ts';
+import type { TaskMarks } from '../../delay/leftovers.ts';
+import type { DelayTransactions } from '../../delay/transactional.ts';
+import type { ReadCause } from './connection/changes.ts';
 import type { Queryable } from './connection/driver.ts';
 import { storedName } from './decide.ts';
-import { dueAtCommit } from './due.ts';
+import { createDueWindow, everything } from './due-window.ts';
 import { postgresPayloadsWithin } from './payloads.ts';
 import { checkedRecord, postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
-import { always, instant, sql, withQueries } from './sql.ts';
-import { hasId, newVersion, storedOfRow, type Write } from './table.ts';
-import type { StoredMark, Tables } from './tables.ts';
+import { always, instant, millis, type RunStatement, type Sql, sql, withQueries } from './sql.ts';
+import { newVersion, storedOfRow, type Write } from './table.ts';
+import type { Tables } from './tables.ts';
 import { transactionIdColumn } from './transactions/scope.ts';
 import { gathering, transactionScopeOf } from './transactions/transaction-scope.ts';
 
+/** Every entry that is due soon notifies every process, so a burst of them shares its reads. */
+const notifyGapMs = 100;
+/** Other processes may poll less often than this one. */
+const announcedWithinMs = 60_000;
+
+/** Whether the watches must be told of an entry, because it may be due before their next poll. */
+const isUrgent = ({ clock, settings }: Server, record: DelayRecord): boolean =>
+  isActive(record) &&
+  record.runId === '' &&
+  (clock.isSimulated() ||
+    record.dueAtMs - clock.nowMs() < Math.max(2 * settings.pollMs, announcedWithinMs));
+
+const behind = (after: LedgerPageCursor | undefined): Sql =>
+  after ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})` : always;
+
+/** The concatenation keeps the planner from the indexes of waiting entries. */
+const waitingWithKey = async ({ delays }: Tables, key: string, run: RunStatement) =>
+  (
+    await delays.select(
+      sql`t.key_hash = ${keyHashOf(key)} AND t.state || '' IN ('pending', 'releasing') LIMIT 100`,
+      { run, withBody: false },
+    )
+  )
+    .map(({ record }) => record)
+    .filter((record) => record.key === key);
+
 /** The ledger in the table `delays`. */
-export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLedger {
+export function postgresDelayLedger(server: Server, tables: Tables): DelayLedger {
+  const { delays } = tables;
+  const records = postgresRecordStore(server, delays);
   return {
-    ...postgresRecordStore(server, delays),
-    async look(key) {
-      const [row] = await server.run(
-        sql`SELECT ${delays.fields()} FROM (SELECT) one LEFT JOIN ${delays.name} t ON ${hasId([key])}`,
-      );
-      return { nowMs: Math.floor(Number(row?.now)), stored: storedOfRow(delays.found(row)) };
+    get: records.get,
+    async put(key, record, ...how) {
+      try {
+        return await records.put(key, record, ...how);
+      } finally {
+        // A write without a response may have been applied too.
+        if (isUrgent(server, record)) server.changes.announce(delays.tableName);
+      }
     },
+    async look(key) {
+      const { now, row } = await server.read([[delays, [key]]]);
+      return {
+        nowMs: Math.floor(Number(now)),
+        stored: storedOfRow(delays.found(row(delays, key))),
+      };
+    },
+    waitingWithKey: (key) => waitingWithKey(tables, key, server.run),
     async inState(state, limit, after) {
-      const behind = after
-        ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})`
-        : always;
       const found = await delays.select(
-        sql`t.state = ${state} AND ${behind} ORDER BY t.due_at, t.id LIMIT ${limit}`,
+        sql`t.state = ${state} AND ${behind(after)} ORDER BY t.due_at, t.id LIMIT ${limit}`,
       );
       return found.map((one) => ({ key: one.id, stored: storedOfRow(one) }));
     },
@@ -43,77 +84,96 @@ export function postgresDelayLedger(server: Server, { delays }: Tables): DelayLe
   };
 }
 
-/** The ledger inside transactions, with its marks in the table `task_marks`. */
+export function postgresWaitingEntries(server: Server, { delays }: Tables): WaitingEntries {
+  const { clock, poll, changes } = server;
+  const windows = { pending: createDueWindow(server), releasing: createDueWindow(server) };
+
+  /** The subquery hides the state, so that the planner cannot choose the index of both states. */
+  const read = async ({ state, limit, after }: LedgerRange, bounds: Sql): Promise<string> => {
+    const { values } =
+      await poll(sql`(SELECT coalesce(json_agg(json_build_array(t.id, t.record, ${millis('t.written_at')}) ORDER BY t.due_at, t.id), '[]')::text
+      FROM (SELECT id, record, written_at, due_at FROM ${delays.name} t WHERE t.state = (SELECT ${state}) AND ${behind(after)} AND ${bounds}
+        ORDER BY t.due_at, t.id LIMIT ${limit}) t)`);
+    return values[0] ?? '[]';
+  };
+
+  const entriesIn = (state: WaitingState, text: string): WaitingEntry[] =>
+    (JSON.parse(text) as [string, string, string][]).map(([key, json, writtenAtMs]) => ({
+      ...(tryParseJson(json) as DelayRecord),
+      state,
+      key,
+      writtenAtMs: Math.floor(Number(writtenAtMs)),
+    }));
+
+  return {
+    nowMs: clock.nowMs,
+    list: async (range, onlyDue) =>
+      entriesIn(
+        range.state,
+        await read(range, onlyDue ? sql`t.due_at <= ${clock.start()}` : always),
+      ),
+    watch(range, onNext, onError, mayLag) {
+      const windowing = windows[range.state];
+      let window = everything;
+      const readWindow = async ({ isTimed }: ReadCause) => {
+        window = windowing.next(isTimed);
+        const text = await read(range, sql`t.due_at >= ${instant(window.fromMs)}`);
+        windowing.found(everything, entriesIn(range.state, text)[0]?.dueAtMs);
+        return text;
+      };
+      const followUpMs = () => (window === everything ? undefined : windowing.scanInMs());
+      const report = (text: string) => onNext(entriesIn(range.state, text));
+      return changes.watch(
+        delays.tableName,
+        readWindow,
+        report,
+        onError,
+        { notifyGapMs, followUpMs },
+        mayLag,
+      );
+    },
+  };
+}
+
+/** The ledger inside transactions. */
 export function postgresDelayTransactions(
   server: Server,
   tables: Tables,
 ): DelayTransactions<Queryable> {
-  const { delays, marks } = tables;
-  const { run } = server;
-  const versions = new WeakMap<TaskMark, Version>();
-  type Change = { readonly entry: Write<DelayRecord>; readonly mark: Write<StoredMark> };
-  const write = gathering(async (inside, changes: readonly Change[]) => {
-    const version = newVersion();
-    const entries = [...new Map(changes.map(({ entry }) => [entry.id, entry])).values()];
-    const newMarks = changes.map(({ mark }) => mark);
+  const { delays } = tables;
+  const write = gathering(async (inside, writes: readonly Write<DelayRecord>[]) => {
+    const entries = [...new Map(writes.map((entry) => [entry.id, entry])).values()];
     await inside.write((isOpen) =>
       withQueries(
-        sql`entries AS (${delays.insert(entries, version, 'replace', isOpen)}),
-        marks AS (${marks.insert(newMarks, version, 'fail', isOpen)})`,
+        sql`entries AS (${delays.insert(entries, newVersion(), 'replace', isOpen)})`,
         sql`SELECT ${transactionIdColumn} WHERE ${isOpen}`,
       ),
     );
-    server.announceAfterCommit(inside, marks.tableName);
+    if (entries.some(({ record }) => isUrgent(server, record)))
+      server.announceAfterCommit(inside, delays.tableName);
   });
   return {
-    nowMs: server.clock.nowMs,
-    ...dueAtCommit(server, marks),
-
     async lookWithin(transaction, keys) {
-      // Each write of an entry in a transaction adds a mark, which names that transaction.
-      const isOwn = sql`EXISTS (SELECT FROM ${marks.name} m WHERE m.entry = t.id AND m.written_by = pg_current_xact_id())::text AS is_own`;
-      const rows = await delays.lock(transactionScopeOf(transaction).run, keys, isOwn);
+      const rows = await delays.lock(transactionScopeOf(transaction).run, keys);
       return keys.map((key) => {
         const row = rows.get(key);
         const stored = checkedRecord(delays, key, storedOfRow(delays.found(row)));
-        return {
-          nowMs: Math.floor(Number(row?.now)),
-          stored,
-          ...(row?.is_own === 'true' && { isUncommitted: true }),
-        };
+        return { nowMs: Math.floor(Number(row?.now)), stored };
       });
     },
-
-    setWithin(transaction, record, markId, dueAtMs, release) {
-      const entryKey = ledgerKeyOf(record.id);
-      const mark = { v: 1, entryKey, attempts: 0, dueAtMs, ...(release && { release }) } as const;
-      return write(transaction, {
-        entry: { id: entryKey, record, keepMs: entryRetentionMs(record) },
-        mark: { id: markId, record: mark, keepMs: 'forever' },
-      });
-    },
-
+    waitingWithKey: (transaction, key) =>
+      waitingWithKey(tables, key, transactionScopeOf(transaction).run),
+    setWithin: (transaction, record) =>
+      write(transaction, { id: ledgerKeyOf(record.id), record, keepMs: entryRetentionMs(record) }),
     payloadsWithin: (transaction) =>
       postgresPayloadsWithin(server, tables, transactionScopeOf(transaction)),
-
-    async marks(nowMs, limit, fromMs = Number.NEGATIVE_INFINITY) {
-      const found = await marks.select(
-        sql`t.due_at BETWEEN ${instant(fromMs - 1)} AND ${instant(nowMs)} ORDER BY t.due_at LIMIT ${limit}`,
-      );
-      return found.flatMap(({ id, version, record: { v, dueAtMs: _, ...record } }) => {
-        const mark = { id, ...record };
-        versions.set(mark, version);
-        return isReadable({ v }) ? mark : [];
-      });
-    },
-
-    async claim(mark, dueAtMs) {
-      const { id, ...rest } = mark;
-      const record = { ...rest, v: 1, dueAtMs, attempts: mark.attempts + 1 } as const;
-      const write = { id, record, keepMs: 'forever', expected: versions.get(mark) ?? '' } as const;
-      return (await run(marks.update([write], newVersion(), always))).length > 0;
-    },
-
-    unmark: async (id) => void (await run(marks.remove([id], always))),
   };
 }
+
+export const postgresTaskMarks = (server: Server, { marks }: Tables): TaskMarks => ({
+  due: async (atMs, limit) =>
+    (await marks.select(sql`t.due_at <= ${instant(atMs)} ORDER BY t.due_at LIMIT ${limit}`)).map(
+      ({ id, record }) => ({ id, entryKey: record.entryKey }),
+    ),
+  remove: async (id) => void (await server.run(marks.remove([id], always))),
+});

@@ -4,7 +4,7 @@ import type { ReadCause } from './connection/changes.ts';
 import { nameIn, storedName } from './decide.ts';
 import { createDueWindow, type DueWindow, everything } from './due-window.ts';
 import type { Server } from './server.ts';
-import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
+import { instant, list, millis, raw, type Sql, sql } from './sql.ts';
 
 /** A table with a column `due_at`. */
 type DueTable = { readonly tableName: string; readonly name: Sql };
@@ -93,7 +93,7 @@ export function watchingParked({ run, changes }: Server, parked: DueTable) {
  * due as soon as it is written, but appears only at the commit, which may be any time later. So a
  * scan also looks for rows before `fromMs`, unless it follows a pass that has seen them all.
  */
-export function dueAtCommit(server: Server, table: DueTable, isPending: Sql = always) {
+export function dueAtCommit(server: Server, table: DueTable, isPending: Sql) {
   const { poll, changes } = server;
   const [watched, searched] = [createDueWindow(server), createDueWindow(server)];
   let mayHaveEarlier = false;

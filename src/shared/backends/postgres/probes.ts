@@ -6,7 +6,7 @@ import type { ProbeLock, ProbeNames, ProbeStore } from '../store/probes.ts';
 import { storedName } from './decide.ts';
 import { postgresRecordStore } from './records.ts';
 import type { Server } from './server.ts';
-import { instant, joined, list, raw, type Sql, sql } from './sql.ts';
+import { instant, joined, raw, type Sql, sql } from './sql.ts';
 import { createTable, hasId } from './table.ts';
 import type { Tables } from './tables.ts';
 
@@ -42,7 +42,6 @@ export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
       [tables.relays, hasId(streams.map(coordinationIds.relayLease))],
       [tables.outbox, anyOf(outbox.map(startingWith))],
       [tables.delays, hasId(entries)],
-      [tables.marks, sql`t.entry = ANY (${list(entries)})`],
       [tables.duplicates, sql`${hours} AND strpos(t.record, ${`"${scope}~`}) > 0`],
     ] as const;
   };

@@ -259,18 +259,13 @@ export function createTable<R>(
      * Locks rows until the end of the transaction, in the order of their ids, and returns their
      * latest state. An absent row is inserted without a record, so the primary key arbitrates
      * between two transactions that would both create it.
-     * @param more further columns to return
      */
-    async lock(
-      run: RunStatement,
-      ids: readonly string[],
-      more: Sql = raw('NULL'),
-    ): Promise<Map<string, Row>> {
+    async lock(run: RunStatement, ids: readonly string[]): Promise<Map<string, Row>> {
       const now = clock.now();
       const rows =
         await run(sql`INSERT INTO ${name} AS t (id, version, created_at, written_at, expires_at)
         SELECT r.id, ${newVersion()}::uuid, ${now}, ${now}, ${now} FROM unnest(${list([...new Set(ids)].map(storedName))}) AS r (id)
-        ORDER BY r.id COLLATE "C" ON CONFLICT (id) DO UPDATE SET version = t.version RETURNING ${fields()}, ${more}`);
+        ORDER BY r.id COLLATE "C" ON CONFLICT (id) DO UPDATE SET version = t.version RETURNING ${fields()}`);
       return new Map(rows.map((row) => [nameIn(row.id), row]));
     },
   };

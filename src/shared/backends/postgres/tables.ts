@@ -5,7 +5,6 @@ import { isGivenUp } from '../../dedup/record.ts';
 import { redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { ReleaseRecord } from '../../delay/release-record.ts';
-import type { TaskMark } from '../../delay/transactional.ts';
 import { type DeadLetterRecord, ownerIdOf } from '../../failures/dead-letters/store.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
@@ -18,7 +17,6 @@ import { jsonOf, restored } from './finished-records.ts';
 import type { Server } from './server.ts';
 import { createTable, type TableShape } from './table.ts';
 
-export type StoredMark = Omit<TaskMark, 'id'> & { readonly v: 1; readonly dueAtMs: number };
 type StoredPayload = {
   readonly v: 1;
   readonly sha256: string;
@@ -116,10 +114,7 @@ export function createTables(server: Server) {
       },
       { isLocked: true },
     ),
-    marks: table<StoredMark>('task_marks', {
-      due_at: ['time', ({ dueAtMs }) => dueAtMs],
-      entry: ['text', ({ entryKey }) => entryKey],
-    }),
+    marks: table<{ readonly entryKey: string }>('task_marks'),
     releases: table<ReleaseRecord>('releases'),
     services: table<ServiceRecord>('services'),
     deadLetters: table<DeadLetterRecord>('dead_letters', {
