@@ -1,6 +1,8 @@
 import { dueTimestampOf } from '../../shared/core/due.ts';
 import { ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
+import { sizeOf } from '../../shared/core/message-limits.ts';
+import { shareCalls } from '../../shared/core/shared-calls.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import {
   createScheduledTask,
@@ -21,6 +23,7 @@ import type { Published } from '../context/message.ts';
 import type { OwnWrites, WrittenDelay } from '../context/own-writes.ts';
 import type { Delay, Prepared } from '../context/prepare.ts';
 import { type TasksPass, taskNotCreated } from '../delays/own-tasks.ts';
+import { transactionLimits } from './steps.ts';
 
 export type DelayedParts<Transaction> = {
   readonly background: {
@@ -59,17 +62,23 @@ export function createDelayedWrites<Transaction>(
   const inWrites = createLimiter(clock, entriesAtOnce, writeMs);
 
   /** Runs a transaction of the toolkit's own, and then finishes its tasks and tombstones. */
-  const commit = async <T>(work: (transaction: Transaction) => Promise<T>): Promise<T> => {
+  const commit = async <T>(
+    work: (transaction: Transaction) => Promise<T>,
+    isShared = false,
+  ): Promise<T> => {
     const store = await context.store();
     const untilMs = clock.monotonicMs() + writeMs;
-    const committing = store.transaction(async (transaction) => {
-      // A frozen process retries too. By then another process may have published the message, and
-      // moved or cancelled it.
-      if (clock.monotonicMs() >= untilMs)
-        throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
-      const result = await work(transaction);
-      return { result, writes: ownWrites.of(transaction), ...ownWrites.take(transaction) };
-    });
+    const committing = store.transaction(
+      async (transaction) => {
+        // A frozen process retries too. By then another process may have published the message, and
+        // moved or cancelled it.
+        if (clock.monotonicMs() >= untilMs)
+          throw new ToolkitError('STORE_UNAVAILABLE', 'the transaction took too long');
+        const result = await work(transaction);
+        return { result, writes: ownWrites.of(transaction), ...ownWrites.take(transaction) };
+      },
+      { isShared },
+    );
     const { result, writes, entries, delays } = await withTimeout(
       clock,
       writeMs,
@@ -115,13 +124,54 @@ export function createDelayedWrites<Transaction>(
     return { key, id, dueAt: new Date(record.dueAtMs) };
   };
 
+  type Call = { readonly group: readonly Prepared[]; readonly calledAtMs: number };
+
+  const writeCalls = (transaction: Transaction, calls: readonly Call[]) =>
+    writeOwn(
+      transaction,
+      calls.flatMap(({ group }) => group),
+      (entries) =>
+        refuseOvertaken(
+          entries,
+          clock.monotonicMs() - Math.min(...calls.map((call) => call.calledAtMs)),
+        ),
+    );
+  const sendAlone = (call: Call) =>
+    inTransactions(() => commit((transaction) => writeCalls(transaction, [call])));
+
+  /** Concurrent calls have no stream or id in common, because those wait for each other. */
+  const sendShared = shareCalls<Call, Published[]>({
+    clock,
+    limits: transactionLimits,
+    sizeOf: ({ group }) => ({
+      items: group.length,
+      bytes: group.reduce((sum, { unnumbered }) => sum + sizeOf(unnumbered.message), 0),
+    }),
+    sendAlone,
+    isDueToOne: () => false,
+    async sendTogether(calls) {
+      let mayHaveCommitted = false;
+      const work = (transaction: Transaction) =>
+        writeCalls(transaction, calls).then((published) => {
+          mayHaveCommitted = true;
+          return published;
+        });
+      try {
+        const published = await inTransactions(() => commit(work, true));
+        return calls.map(({ group }) => ({ response: published.splice(0, group.length) }));
+      } catch (error) {
+        // One call may have met a locked row, or been refused. A timeout leaves the outcome open.
+        if (mayHaveCommitted || clock.monotonicMs() >= (calls[0]?.calledAtMs ?? 0) + writeMs)
+          throw error;
+        return calls.map(() => 'alone' as const);
+      }
+    },
+  });
+
   const writeTogether = async (group: readonly Prepared[], calledAtMs: number) => {
     await Promise.all([openOutbox(), delays()]);
-    return commit((transaction) =>
-      writeOwn(transaction, group, (entries) =>
-        refuseOvertaken(entries, clock.monotonicMs() - calledAtMs),
-      ),
-    );
+    // A transaction on Firestore cannot be told not to wait for a lock.
+    return (context.config.database === 'postgres' ? sendShared : sendAlone)({ group, calledAtMs });
   };
 
   return {
@@ -132,7 +182,7 @@ export function createDelayedWrites<Transaction>(
       if (ids.size === group.length && group.every(({ unnumbered }) => unnumbered.stream === ''))
         return group.map((one) => inWrites(() => writeAlone(one, calledAtMs)));
       const calls = group.map((one) => ({ ...one, ...Promise.withResolvers<Published>() }));
-      void sendInOrder(calls, (part) => inTransactions(() => writeTogether(part, calledAtMs)));
+      void sendInOrder(calls, (part) => writeTogether(part, calledAtMs));
       return calls.map(({ promise }) => promise);
     },
     /** Cancels a message that leaves a tombstone. */

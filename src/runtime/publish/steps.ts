@@ -19,8 +19,7 @@ type PublishStep = {
  * A delayed message takes up to four writes in a transaction, and a commit holds 500 writes in older clients and 10
  * MiB (`docs/internals/facts.md` B.8).
  */
-const transactionMessages = 100;
-const transactionBytes = 4_000_000;
+export const transactionLimits = { items: 100, bytes: 4_000_000 };
 
 /**
  * Splits the messages of a call into steps. When a stream switches between delayed and other
@@ -88,8 +87,12 @@ function immediateSteps(messages: readonly Prepared[]): PublishStep[] {
 function delayedSteps(messages: readonly Prepared[], call: symbol): PublishStep[] {
   const steps: PublishStep[] = [];
   for (let from = 0; from < messages.length;) {
-    const next = messages.slice(from, from + transactionMessages);
-    const count = countThatFits(next, ({ unnumbered }) => unnumbered.message, transactionBytes);
+    const next = messages.slice(from, from + transactionLimits.items);
+    const count = countThatFits(
+      next,
+      ({ unnumbered }) => unnumbered.message,
+      transactionLimits.bytes,
+    );
     const group = next.slice(0, count);
     const queues = [
       call,

@@ -36,7 +36,8 @@ export const defaultLockTimeout = lockTimeoutCondition(lockTimeoutMs);
 /**
  * For a statement that several requests share: a locked row must not hold up the others for long.
  */
-export const sharedWait = lockTimeoutCondition(10);
+export const sharedWaitMs = 10;
+export const sharedWait = lockTimeoutCondition(sharedWaitMs);
 
 /** What the parts of a store share: its driver, schema, clock and change notifications. */
 export function serverOf<Client extends Queryable>(
