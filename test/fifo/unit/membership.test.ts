@@ -8,13 +8,13 @@ import { memoryRecordStore, silentLog } from '../../../src/testing/doubles.ts';
  * Returns a factory for the `Membership` objects of processes that share one consumer record.
  * `absentMs` is the time just before the process created the subscription.
  */
-function consumer() {
+function consumer(monotonicMs = () => 0) {
   const store = memoryRecordStore<ConsumerRecord>(system.clock);
   return (absentMs: number, readClock: () => Promise<number>) =>
     createMembership({
       consumer: 'audit',
       store,
-      system,
+      system: { ...system, clock: { ...system.clock, monotonicMs } },
       log: silentLog,
       storeTimeoutMs: 10_000,
       readClock,
@@ -41,6 +41,16 @@ test('a subscription registered only after a failure is assumed to have a backlo
   await expect(membership.register()).rejects.toThrow('no answer');
   expect((await membership.read()).subscriptions).toMatchObject([
     { absentMs: 0, existedMs: 60_000 },
+  ]);
+});
+
+test('a late registration records that the subscription existed when its worker started', async () => {
+  let monotonicMs = 500;
+  const membership = consumer(() => monotonicMs)(0, failingOnce(60_000));
+  await expect(membership.register()).rejects.toThrow('no answer');
+  monotonicMs += 45_000;
+  expect((await membership.read()).subscriptions).toMatchObject([
+    { beganMs: 60_000, existedMs: 15_000 },
   ]);
 });
 

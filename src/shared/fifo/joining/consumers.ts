@@ -15,8 +15,8 @@ export type ConsumerSubscription = {
    */
   readonly absentMs: number;
   /**
-   * A time at which the subscription existed: `beganMs`, or the earliest publish time that it has
-   * delivered.
+   * A time at which the subscription existed: `beganMs`, the start of a worker that registered it
+   * late, or the earliest publish time that it has delivered.
    */
   readonly existedMs: number;
   /** When the consumer first used the subscription. */

@@ -117,6 +117,7 @@ export function createMembership(parts: MembershipParts) {
    * subscription may have a backlog from between.
    */
   let isLate = false;
+  const startedAtMs = clock.monotonicMs();
   const register = lazy(() =>
     update(async (listed, deletedBefore) => {
       const others = listed.filter((one) => !isOwn(one));
@@ -132,6 +133,8 @@ export function createMembership(parts: MembershipParts) {
         absentMs <= before.absentMs &&
         (topic === '' || (before.topic === topic && before.filter === filter));
       if (isSame) return gone.length === 0 ? undefined : [...kept, replacing(before, gone)];
+      // A subscription that could be read existed at the start, so no join skips what came since.
+      const lateMs = isLate && topic !== '' ? clock.monotonicMs() - startedAtMs : 0;
       const beganMs = await parts.readClock();
       const replaces = before?.topic === topic ? before.replaces : undefined;
       // A pull without a topic could not read this same subscription. A receiver may have started
@@ -140,7 +143,7 @@ export function createMembership(parts: MembershipParts) {
         before?.topic === '' && pushAgainMs === undefined && absentMs <= before.absentMs;
       const times = wasUnread
         ? { absentMs: before.absentMs, beganMs: before.beganMs, existedMs: before.existedMs }
-        : { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs };
+        : { absentMs: isLate ? 0 : absentMs, beganMs, existedMs: beganMs - lateMs };
       return [
         ...kept.map((one) => notReplacing(one, subscription.name)),
         replacing({ ...subscription, ...times, ...(replaces && { replaces }) }, [
