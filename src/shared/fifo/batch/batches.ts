@@ -115,7 +115,8 @@ export function createBatches(
     return 'done';
   };
 
-  const collector = createCollector<Entry>(limits, system.clock, async (batch) => {
+  const capacity = Math.min(limits.concurrency, executor.pool?.capacity ?? limits.concurrency);
+  const collector = createCollector<Entry>({ ...limits, capacity }, system.clock, async (batch) => {
     for (const { line } of batch) void line?.close();
     const taking = batch[0]?.isRetry ? executor.takeRetryShare?.() : undefined;
     // After a pause or close there is no share, and the executor refuses the call.
@@ -181,7 +182,7 @@ export function createBatches(
   return {
     size: limits.size,
     busyStreams: createBusyStreams(system.clock, {
-      capacity: Math.min(limits.concurrency, executor.pool?.capacity ?? limits.concurrency),
+      capacity,
       hasWaiters: () => collector.hasWaitingBatch() || executor.pool?.hasWaiters() === true,
     }),
     strategy,

@@ -39,10 +39,12 @@ const longestClaimMs = 10_000;
 
 /**
  * Collects messages into batches. A stream never has messages in two running batches.
+ * Retries get their share of `capacity`, which is below the concurrency if there are fewer
+ * connections.
  * @param handle ends every entry that it is given, and never rejects
  */
 export function createCollector<Entry extends Sortable>(
-  { size, concurrency }: BatchLimits,
+  { size, concurrency, capacity = concurrency }: BatchLimits & { readonly capacity?: number },
   clock: Clock,
   handle: (batch: readonly Entry[]) => Promise<void>,
 ): Collector<Entry> {
@@ -85,7 +87,7 @@ export function createCollector<Entry extends Sortable>(
       running -= 1;
       retrying -= retries;
       const nowMs = clock.monotonicMs();
-      if (retries > 0) retryPauseEndMs = nowMs + retryPauseMs(concurrency, nowMs - sinceMs);
+      if (retries > 0) retryPauseEndMs = nowMs + retryPauseMs(capacity, nowMs - sinceMs);
       start();
     }
   };
@@ -98,7 +100,7 @@ export function createCollector<Entry extends Sortable>(
         queued.isDue ||= queued.lastClaim !== undefined && queued.lastClaim < oldestClaim;
         if (!busy.has(key)) free.push(queued);
       }
-      const mayRetry = retrying < retrySlotsOf(concurrency);
+      const mayRetry = retrying < retrySlotsOf(capacity);
       const isRetryPaused = clock.monotonicMs() < retryPauseEndMs;
       const batch = decideBatch(candidatesOf(free, mayRetry, isRetryPaused), size);
       if (batch.length === 0) return;
