@@ -119,7 +119,7 @@ export function createTimerGroup(
       run();
     };
     const dueAtMs = clock.monotonicMs() + delayMs;
-    const timer: Timer = { dueAtMs, run, cancel: clock.after(delayMs, fire) };
+    const timer: Timer = { dueAtMs, run, cancel: clock.after(delayMs, fire, options) };
     pending.add(timer);
     return () => {
       pending.delete(timer);

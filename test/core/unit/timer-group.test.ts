@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { createTimerGroup, untilClose } from '../../../src/shared/core/time.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
@@ -20,4 +20,12 @@ test('after unref, timers still fire once and on time, unless they are cancelled
   set(200);
   await base.time.advance(1_000);
   expect(firedAtMs).toEqual([10, 100, 250]);
+});
+
+test('the clock behind a group gets the hint of each timer', () => {
+  const base = manualSystem();
+  const after = vi.fn(base.clock.after);
+  const group = createTimerGroup({ ...base, clock: { ...base.clock, after } });
+  group.system.clock.after(10, () => {}, untilClose);
+  expect(after).toHaveBeenCalledWith(10, expect.any(Function), untilClose);
 });
