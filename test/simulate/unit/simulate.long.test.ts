@@ -106,6 +106,11 @@ const seeds = (from: number, count: number) =>
  * 6000002204: a worker freezes between its handler and its dedup record until a replay has begun.
  * 6000003068: a replay takes a stream from a skip, whose dead letter is then retried.
  * 6000002980: a skip fails after it has stored its dead letter, which is then discarded.
+ * 63100210: a subscription is registered only after a very late message was published to it.
+ * 63102756: a receiver without ticks closes between two parked messages.
+ * 9003943773: batches share one connection, and all their calls are taken while a retry hangs.
+ * 63101970: each delivery of a message goes to a frozen worker, which the check must allow.
+ * 10001971898: a message of a slow replay is first published after the request.
  */
 const rare = [
   6_000_001_271, 6_000_001_501, 6_000_002_204, 6_000_003_068, 6_000_002_980, 9_240_058_138,
@@ -123,7 +128,7 @@ const rare = [
   2_015_523, 2_017_351, 6_000_000_504, 8_000_000_462, 8_000_004_371, 8_000_000_842, 8_000_001_744,
   8_000_003_020, 3_998_420_613, 7_999_605_818, 8_074_318_743, 594_550_369, 594_553_564, 594_554_165,
   7_171_847_596, 8_307_014_370, 2_456_108_372, 7_300_000_118, 7_013_200_473, 9_003_300_111,
-  52_800_492, 7_010_425_663,
+  52_800_492, 7_010_425_663, 63_100_210, 63_102_756, 9_003_943_773, 63_101_970, 10_001_971_898,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {
@@ -145,6 +150,9 @@ test.each([
   ['a stream fails on both versions in turn', 41_701_310],
   ['a fault keeps a worker from recording an effect', 6_007_987_529],
   ['a worker of that release cannot read the directives', 10_001_996_886],
+  ['a subscription is registered late', 63_100_210],
+  ['messages that failed on that release hang on other workers', 9_003_943_825],
+  ['two workers of that release take over each other’s failed messages', 9_004_637_509],
 ])('beside 0.7.0, every guarantee holds if %s', { timeout: 60_000 }, async (_, seed) => {
   const { checks } = await scenarioOf(seed).run(seed, false, '0.7.0');
   expect(checks.flatMap(({ broken }) => broken)).toEqual([]);

@@ -63,6 +63,8 @@ export const exceptions = {
     "A stream waits for an operator if it is blocked, or Pub/Sub's policy has taken a message",
   behindFirstAttempts: 'A healthy message waits while first attempts fill a worker',
   streamAfterKill: 'A stream whose worker was killed counts as a first attempt',
+  failureInPreviousRelease:
+    'Without `retry`, a message that has failed on a worker of 0.7.0 counts as a first attempt on another',
   behindSpreadBacklog: 'A healthy message waits behind a backlog that is spread over many streams',
   redeliveryBackOff: "A message of a killed worker waits for Pub/Sub's back-off",
   storedInOnlySlot: 'With one slot, a stored message waits for earlier retries',

@@ -1,6 +1,7 @@
 import { retrySlotsOf } from '../../../../src/shared/execution/decide-slots.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each } from '../../checks/guarantee.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { backlogWaitMs, behindSpreadBacklog, isInBacklog } from './backlog-waits.ts';
 import {
   hadDelivery,
@@ -57,10 +58,20 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
     const before = outcome.runsById.get(id)?.findLast(({ call }) => call.beganAtMs < beganAtMs);
     return inStreams.has(id) && before !== undefined && before.call.endedAtMs === undefined;
   };
+  // Without `retry`, the previous release nacks a failed message, and only that worker knows of it.
+  const isKnownElsewhere = (id: string, { machine, beganAtMs }: Call) =>
+    !plan.setup.hasRetryOption &&
+    !inStreams.has(id) &&
+    (failures.get(id) ?? []).every(
+      ({ call }) =>
+        call.beganAtMs >= beganAtMs ||
+        (call.machine.library !== currentLibrary && call.machine !== machine),
+    );
   const isFirstAttempt = (id: string, call: Call) =>
     ofBatches.has(call) ||
     !isKnownToFail(id, call) ||
-    excused('streamAfterKill', followsKill(id, call));
+    excused('streamAfterKill', followsKill(id, call)) ||
+    excused('failureInPreviousRelease', isKnownElsewhere(id, call));
   return calls.filter((call) =>
     call.ids.some((id) => !backlog.has(id) && isFirstAttempt(id, call)),
   );

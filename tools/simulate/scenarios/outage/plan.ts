@@ -21,8 +21,8 @@ export type Item = {
   readonly orderingKey?: string;
   /** Pub/Sub delivers the message this much later than others. */
   readonly lateMs?: number;
-  /** The extra delivery delay once a replay has begun. */
-  readonly replayLateMs?: number;
+  /** In a replay, Pub/Sub delivers the message this much later than the previous such message. */
+  readonly replayGapMs?: number;
   /** The topic rejects the message permanently. */
   readonly isRejected?: true;
   /**
@@ -171,7 +171,7 @@ function replay({ below, pick, isBelow }: Choices): Incident {
   const trickle = [1, 2, 3].map((n) => ({
     id: `f${n}`,
     atMs: 2 * minute,
-    replayLateMs: n * 7 * minute,
+    replayGapMs: 7 * minute,
   }));
   return {
     aim: 'replay',

@@ -65,9 +65,17 @@ function createWorld(plan: Plan, isTold: boolean): World {
     retainsAcked: true,
     retainedFromMs: startMs + plan.setup.retainedFromMs,
     lateMsOf({ data }) {
-      const { lateMs = 0, replayLateMs = lateMs } =
-        world.items.get(Buffer.from(data).toString()) ?? {};
-      return commandOf(world.seen, 'replay') ? replayLateMs : lateMs;
+      const item = world.items.get(Buffer.from(data).toString());
+      const replay = commandOf(world.seen, 'replay');
+      if (!replay || !item?.replayGapMs) return item?.lateMs ?? 0;
+      // A message that a fault has delayed until after the request does not keep the replay running.
+      const replayed = world.broker.log
+        .filter(({ publishTimeMs }) => publishTimeMs - startMs <= replay.beganAtMs)
+        .map(idOf);
+      return plan.items
+        .slice(0, plan.items.indexOf(item))
+        .filter(({ id }) => replayed.includes(id))
+        .reduce((sumMs, { replayGapMs = 0 }) => sumMs + replayGapMs, item.replayGapMs);
     },
   });
   watchEffects(world, world.seen);

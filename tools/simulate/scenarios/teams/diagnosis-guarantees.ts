@@ -36,6 +36,19 @@ const isDue = ({ diagnosis: { dueAtMs }, atMs }: Look) =>
 const isStraggler = (outcome: Outcome, look: Look) =>
   copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
+/** A delivery to a frozen or killed process leaves no record. */
+const wasUnheard = (outcome: Outcome, look: Look) =>
+  excused(
+    'diagnosisAfterFault',
+    copiesOf(outcome, look).some((copy) =>
+      outcome.machines.some(
+        ({ name, stops }) =>
+          outcome.serviceOf.get(name) === look.subscriber.service &&
+          stops.some((stopMs) => stopMs - startMs >= copy.atMs && stopMs - startMs <= look.atMs),
+      ),
+    ),
+  );
+
 /**
  * Whether every message of the stream that the subscription has received has had its effect, or has
  * become a dead letter.
@@ -74,7 +87,8 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   // No operator releases a message early.
   releasing: (outcome, look) => isDue(look) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>
-    (runsOf(look).length === 0 && isStraggler(outcome, look)) || isNeverTaken(outcome, look),
+    (runsOf(look).length === 0 && (isStraggler(outcome, look) || wasUnheard(outcome, look))) ||
+    isNeverTaken(outcome, look),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
   'refused-by-topic': () => false,
