@@ -9,7 +9,7 @@ test.each([2, 3])(
     const { clock, time } = manualSystem();
     const called: string[] = [];
     const collector = createCollector<{ id: string; isRetry: boolean; isAlone: boolean }>(
-      { size: 10, waitMs: 0, concurrency, capacity: 1 },
+      { size: 10, waitMs: 0, concurrency, capacity: 1, deliveries: 30, retryDeliveries: 30 },
       clock,
       async (batch) => {
         called.push(...batch.map(({ id }) => id));
