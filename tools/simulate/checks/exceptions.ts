@@ -59,6 +59,8 @@ export const exceptions = {
   crashBehindPredecessor: 'After a crash, a message also waits for its predecessor',
   crashBehindSuspect: 'Messages that were in several crashes wait for each other',
   crashWithoutSlot: 'After a crash, a message waits for a slot',
+  killBeforeStoring:
+    'The dead-letter policy takes a message whose worker is killed before it can store it',
   claimBeforeOutage: 'A message that was claimed just before an outage can be nacked once',
   lastDeliveryInOutage:
     'In an outage, the dead-letter policy takes a message that its worker cannot keep',

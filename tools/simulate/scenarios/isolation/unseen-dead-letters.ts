@@ -8,6 +8,9 @@ import { overlap, type Span } from './spans.ts';
 
 // Each exception here is a sentence of `docs/reference/isolation.md`.
 
+/** How long a worker needs to store a message. */
+const storingMs = 2_000;
+
 /** A pull decides on a nack up to this long before it sends it. */
 const nackDelayMs = 1_000;
 /** The share of the flow-control limit that a worker may keep: 750 messages by default. */
@@ -32,6 +35,7 @@ function couldNotBeKept(outcome: Outcome, { id }: Item): boolean {
   const kill = killsOf(outcome).find(({ machine }) => machine === last.machine);
   const held = { fromMs: last.beganAtMs, untilMs: Math.min(last.end.atMs, kill?.atMs ?? neverMs) };
   const isKilled = kill !== undefined && kill.atMs <= last.end.atMs;
+  if (excused('killBeforeStoring', isKilled && kill.atMs - last.beganAtMs < storingMs)) return true;
   const isClosed = (lifeOf(outcome, last.machine)?.closingAtMs ?? neverMs) <= last.end.atMs;
   const isPushed = outcome.plan.setup.delivery === 'push';
   const decidedFromMs = last.end.atMs - nackDelayMs;
