@@ -4,6 +4,7 @@ import { logFailure } from '../../shared/core/log-failure.ts';
 import { sizeOf } from '../../shared/core/message-limits.ts';
 import { shareCalls } from '../../shared/core/shared-calls.ts';
 import { withTimeout } from '../../shared/core/time.ts';
+import { isActive } from '../../shared/delay/decide.ts';
 import {
   createScheduledTask,
   type EntryParts,
@@ -47,6 +48,7 @@ const writeMs = 15_000;
 const transactionsAtOnce = 50;
 /** Ten shared statements. A longer queue for a connection would time out. */
 const entriesAtOnce = 1_000;
+const needsTransaction = Symbol('needs a transaction');
 
 /**
  * Writes the delayed messages and the cancellations of calls that have no transaction. Once such a
@@ -97,7 +99,10 @@ export function createDelayedWrites<Transaction>(
     return result;
   };
 
-  /** A message without a stream needs no sequence number, so its entry is the only write. */
+  /**
+   * A message without a stream needs no sequence number, so its entry is the only write.
+   * @throws `needsTransaction` if it would replace a message that leaves a tombstone
+   */
   const writeAlone = async (
     { unnumbered, delay }: Prepared,
     calledAtMs: number,
@@ -109,12 +114,13 @@ export function createDelayedWrites<Transaction>(
     const { nowMs, stored } = await withTimeout(clock, entries.storeTimeoutMs, 'look', looking);
     const dueAtMs = dueTimestampOf(when, nowMs, name);
     const request = requestOfCall(system, { id, dueAtMs, target, key, message, when }, nowMs);
-    const scheduled = await scheduleEntry(entries, request, nowMs, stored, (current) =>
+    const scheduled = await scheduleEntry(entries, request, nowMs, stored, (current) => {
       refuseOvertaken(
         [{ nowMs: current.nowMs, stored: current }],
         clock.monotonicMs() - calledAtMs,
-      ),
-    );
+      );
+      if (current.record.seqRef && isActive(current.record)) throw needsTransaction;
+    });
     const { record } = scheduled;
     await createScheduledTask(entries, scheduled).catch((error: unknown) => {
       ownWrites.leftDelay(record);
@@ -180,7 +186,12 @@ export function createDelayedWrites<Transaction>(
       // Of two messages with one id, the later must win.
       const ids = new Set(group.map(({ delay }) => delay?.id));
       if (ids.size === group.length && group.every(({ unnumbered }) => unnumbered.stream === ''))
-        return group.map((one) => inWrites(() => writeAlone(one, calledAtMs)));
+        return group.map((one) =>
+          inWrites(() => writeAlone(one, calledAtMs)).catch(async (error: unknown) => {
+            if (error !== needsTransaction) throw error;
+            return (await writeTogether([one], calledAtMs))[0] as Published;
+          }),
+        );
       const calls = group.map((one) => ({ ...one, ...Promise.withResolvers<Published>() }));
       void sendInOrder(calls, (part) => writeTogether(part, calledAtMs));
       return calls.map(({ promise }) => promise);

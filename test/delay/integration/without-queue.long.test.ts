@@ -169,6 +169,15 @@ describe('delayed messages without a queue', () => {
     ]);
   });
 
+  test('leave the tombstone of a replacement without a stream to other processes too', async () => {
+    const { ptk, tickAfter } = await started();
+    const neighbour = await deniedCalls();
+    const later = { id: 'a', text: 'a', delayMs: 60 * minute };
+    await ptk.publish('calls', { ...later, key: 'a', stream: 's' });
+    await neighbour.whileDenied(() => neighbour.ptk.publish('calls', { ...later, key: 'b' }));
+    expect([await tickAfter(minute), waitingKeys('calls')]).toEqual([1, ['a']]);
+  });
+
   test('whose release keeps failing hide no other message', async () => {
     const { ptk, tickAfter } = await started();
     await ptk.publish(
