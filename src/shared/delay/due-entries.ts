@@ -48,6 +48,7 @@ const states = ['releasing', 'pending'] as const;
 const watched = { pending: 1, releasing: 20 };
 /** A pass has many pages, and rarely finds a release that has failed. */
 const releasingEveryMs = 1_000;
+const stalledEveryMs = 1_000;
 
 const finite = (atMs: number) => (Number.isFinite(atMs) ? atMs : undefined);
 
@@ -55,15 +56,21 @@ const finite = (atMs: number) => (Number.isFinite(atMs) ? atMs : undefined);
  * Finds the entries that this process may release. Those of a denied topic, and those that are held
  * or back off, stay first in the index. They are skipped without a write, and hide no other entry.
  * @param clock the store's
+ * @param stalled the keys whose claims this process still waits for
  */
-export function createDueEntries(ledger: WaitingEntries, denials: Denials, clock: Clock) {
+export function createDueEntries(
+  ledger: WaitingEntries,
+  denials: Denials,
+  clock: Clock,
+  stalled: ReadonlySet<string>,
+) {
   const skipped: Partial<Record<WaitingState, Skipped | undefined>> = {};
   let hasSkippedPending = false;
   let readReleasingAtMs = 0;
 
   const timeOf = (entry: WaitingEntry): number => {
-    const deniedMs = denials.leftMs(entry.target);
-    return Math.max(releaseTimeOf(entry), deniedMs > 0 ? clock.nowMs() + deniedMs : 0);
+    const waitMs = stalled.has(entry.key) ? stalledEveryMs : denials.leftMs(entry.target);
+    return Math.max(releaseTimeOf(entry), waitMs > 0 ? clock.nowMs() + waitMs : 0);
   };
 
   const stillSkipped = (state: WaitingState) => {

@@ -36,6 +36,10 @@ export type LedgerSource = DueSource &
   };
 
 const stopMs = 3_000;
+/** A claim that takes longer may be waiting for a transaction that has locked its entry. */
+const stallMs = 250;
+/** The first claim for a topic may have to open connections, and should stay alone meanwhile. */
+const trialStallMs = 2_000;
 /** As many as share one statement. */
 const releasesAtOnce = 100;
 
@@ -45,10 +49,12 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
   const system = withStoreClock(parts.waiting, parts.system);
   const { clock } = system;
   const denials = createDenials(clock);
+  const stalled = new Set<string>();
   const entries = createDueEntries(
     withStoreTimeouts(parts.waiting, clock, storeTimeoutMs),
     denials,
     clock,
+    stalled,
   );
   let wasAnyDenied = false;
   let isStopped = false;
@@ -73,6 +79,21 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
     return { verdict: nack('failed') };
   };
 
+  /** Leaves a stalled claim to its run, because a pass waits for all its claims. */
+  const claimInTime = async (key: string, stored: Stored<DelayRecord>, endTrial?: () => void) => {
+    const claiming = parts.claim(stored);
+    const inTime = await waitAtMost(
+      clock,
+      endTrial ? trialStallMs : stallMs,
+      claiming.then(Boolean, Boolean),
+    );
+    if (inTime !== undefined) return claiming;
+    stalled.add(key);
+    endTrial?.();
+    return async (): Promise<Released> =>
+      (await claiming.finally(() => stalled.delete(key)))?.() ?? { kind: 'ended' };
+  };
+
   const claim = async (key: string): Promise<Claimed> => {
     const stored = await settledGet({ ...parts, store: ledger }, key);
     if (!stored || !isReadable(stored.record) || !isActive(stored.record)) return false;
@@ -87,8 +108,15 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
       trial.resolve();
       return end;
     };
+    const endTrial = () => {
+      if (first === trial.promise) trials.delete(target);
+      trial.resolve();
+    };
     try {
-      const release = isStopped || denials.has(target) ? undefined : await parts.claim(stored);
+      const release =
+        isStopped || denials.has(target)
+          ? undefined
+          : await claimInTime(key, stored, first === trial.promise ? endTrial : undefined);
       if (release)
         return () =>
           release()
@@ -102,8 +130,7 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
       trial.resolve();
       throw error;
     }
-    if (first === trial.promise) trials.delete(target);
-    trial.resolve();
+    endTrial();
     return true;
   };
 
