@@ -1,5 +1,7 @@
+import type { Stored } from '../core/ports.ts';
 import { isReadable } from '../core/records.ts';
 import { defaultBackOff } from '../core/retry-policy.ts';
+import { isActive } from './decide.ts';
 import { type DelayRecord, hasTask, type LedgerPageCursor } from './ledger.ts';
 
 // When a process releases an entry without being called by its task (protocol 5.8).
@@ -86,3 +88,20 @@ export const taskCheckTimeOf = (releaseAtMs: number, nowMs: number): number =>
     Math.ceil(releaseAtMs / checkEveryMs) * checkEveryMs,
     Math.ceil(nowMs / dayMs + 1) * dayMs,
   );
+
+/** A stored task of a release up to 0.7.0. */
+export type OldTask = { readonly generation: number | undefined; readonly dueAtMs: number };
+
+/**
+ * Whether a mark or a stored task must stay, because a process of 0.7.0 may be the only one that may
+ * publish its message (protocol 5.11). Tombstones do not wait, and show that this process may too.
+ * @param task absent for a mark
+ */
+export function isNeededByOldRelease(
+  { record, writtenAtMs, nowMs }: Stored<DelayRecord>,
+  task?: OldTask,
+): boolean {
+  if (!isReadable(record) || !isActive(record) || record.owed.length > 0) return false;
+  if (task && task.generation !== record.generation) return false;
+  return record.dueAtMs <= nowMs || nowMs < (task?.dueAtMs ?? writtenAtMs) + dayMs;
+}

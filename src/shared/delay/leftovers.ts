@@ -5,6 +5,7 @@ import type { DueSource } from '../execution/scheduling/due-source.ts';
 import { startDueWork } from '../execution/scheduling/timer-driver.ts';
 import { loadMessage } from '../failures/dead-letters/messages.ts';
 import type { RetryStore } from '../failures/retries/store.ts';
+import { isNeededByOldRelease, type OldTask } from './decide-due.ts';
 import { type DelayServices, publishPendingTombstones } from './entries.ts';
 import { ledgerKeyOf } from './ledger.ts';
 import { readTask, releaseConsumer } from './tasks.ts';
@@ -31,7 +32,7 @@ const minuteMs = 60_000;
 
 /**
  * Deletes the marks and the stored tasks that releases up to 0.7.0 wrote, once they are overdue
- * (protocol 5.11). Their entries need neither, except to have their tombstones published.
+ * (protocol 5.11). This version needs neither, except to have an entry's tombstones published.
  */
 export function leftoversSource(parts: Parts): DueSource {
   const { ledger, marks, retries, payloads, system, log } = parts;
@@ -39,9 +40,14 @@ export function leftoversSource(parts: Parts): DueSource {
   let nextAtMs = Number.NEGATIVE_INFINITY;
   let everyMs = minuteMs;
 
-  /** @returns false if this process may not publish the tombstones */
-  const end = async (entryKey: string | undefined, remove: () => Promise<unknown>) => {
+  /** @returns false if the record is still needed, or this process may not publish the tombstones */
+  const end = async (
+    entryKey: string | undefined,
+    remove: () => Promise<unknown>,
+    task?: OldTask,
+  ) => {
     const stored = entryKey && (await settledGet({ ...parts, store: ledger }, entryKey));
+    if (stored && isNeededByOldRelease(stored, task)) return false;
     try {
       if (stored && isReadable(stored.record))
         await publishPendingTombstones(parts, stored.record.owed);
@@ -60,24 +66,34 @@ export function leftoversSource(parts: Parts): DueSource {
     if (record.dueAtMs > nowMs - abandonedMs) return false;
     const { message } = await loadMessage(payloads, stored.record.message);
     const entry = readTask(Buffer.from(message.data).toString()).body?.ledger;
-    return end(entry && ledgerKeyOf(entry.id), () => retries.remove(id, version, record.message));
+    return end(entry && ledgerKeyOf(entry.id), () => retries.remove(id, version, record.message), {
+      generation: entry?.generation,
+      dueAtMs: record.dueAtMs,
+    });
   };
 
   const pass = async (): Promise<void> => {
     const hasTime = requestTimeLimit(clock);
-    let hasFound = false;
+    let hasEnded = false;
+    const kept = new Set<string>();
+    const once = async (id: string, ending: () => Promise<boolean>) => {
+      if (kept.has(id)) return;
+      if (await ending()) hasEnded = true;
+      else kept.add(id);
+    };
     nextAtMs = clock.monotonicMs() + minuteMs;
     for (let isLeft = true; isLeft && hasTime();) {
-      const taskIds = await retries.due(owner, pageSize);
-      const due = await marks.due(retries.nowMs() - abandonedMs, pageSize);
-      const ended = await Promise.all([
-        ...taskIds.map(endTask),
-        ...due.map(({ id, entryKey }) => end(entryKey, () => marks.remove(id))),
+      // Those that stay hide no others.
+      const limit = pageSize + kept.size;
+      const taskIds = await retries.due(owner, limit);
+      const due = await marks.due(retries.nowMs() - abandonedMs, limit);
+      await Promise.all([
+        ...taskIds.map((id) => once(`task ${id}`, () => endTask(id))),
+        ...due.map(({ id, entryKey }) => once(id, () => end(entryKey, () => marks.remove(id)))),
       ]);
-      hasFound ||= ended.length > 0;
-      isLeft = ended.length >= pageSize && ended.includes(true);
+      isLeft = Math.max(taskIds.length, due.length) >= limit;
     }
-    everyMs = hasFound ? minuteMs : 60 * minuteMs;
+    everyMs = hasEnded ? minuteMs : Math.min(kept.size > 0 ? 2 * everyMs : Infinity, 60 * minuteMs);
     nextAtMs = clock.monotonicMs() + everyMs;
   };
 
