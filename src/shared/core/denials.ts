@@ -1,6 +1,6 @@
 import { ToolkitError } from './errors.ts';
 import { isDisabledApi, permissionDenied } from './grants.ts';
-import type { Clock, Publisher } from './ports.ts';
+import type { Clock } from './ports.ts';
 
 /**
  * How long a process avoids a topic or queue after a permission error. A new grant takes minutes to
@@ -52,15 +52,3 @@ export function createDenials(clock: Pick<Clock, 'monotonicMs'>) {
     },
   };
 }
-
-/** Wraps a publisher to report each denied topic, which the error itself does not identify. */
-export const reportingDenials = (
-  publisher: Publisher,
-  onDenied: (topic: string, error: unknown) => void,
-): Publisher => ({
-  publish: (topic, messages) =>
-    publisher.publish(topic, messages).catch((error: unknown) => {
-      if (lacksRole(error)) onDenied(topic, error);
-      throw error;
-    }),
-});

@@ -65,7 +65,7 @@ export const withSkipped = (
   releaseAtMs: Math.min(releaseAtMs, before?.releaseAtMs ?? releaseAtMs),
 });
 
-/** Finds what others have written among the skipped entries. Shorter than the interval of ticks. */
+/** Finds what others have written among the skipped entries. */
 const rereadMs = 45_000;
 
 /** When skipped entries are read again. Beyond the first thousand, that costs 100 reads a second. */

@@ -148,9 +148,10 @@ export function createDueEntries(ledger: WaitingEntries, denials: Denials, clock
         .map(async ({ range, nextMs }) => nextMs(await ledger.list(range, false)));
       return finite(Math.min(...(await Promise.all(times))));
     },
-    /** Makes the next call of `due` read both states. */
+    /** Makes the next call of `due` read both states, from their start unless that is too costly. */
     refresh(): void {
       readReleasingAtMs = 0;
+      for (const state of states) skipped[state] &&= { ...skipped[state], releaseAtMs: 0 };
     },
     /** This process has written an entry that no run holds. */
     expect({ state, dueAtMs }: Pick<WaitingEntry, 'state' | 'dueAtMs'>, atMs: number): void {

@@ -177,7 +177,18 @@ export async function scheduleEntry(
   const wanted = await requestedEntryOf(parts, request, nowMs);
   for (let stored = current; ;) {
     const { kind, record: decided } = decideSchedule(stored, wanted, parts.calendar);
-    if (stored && kind !== 'write') return { kind, record: decided, stored };
+    if (stored && kind !== 'write') {
+      const { packed, instr } = wanted;
+      // Each call stores its body under an id of its own.
+      if (
+        kind === 'same' &&
+        instr.messageId === '' &&
+        instr.key !== decided.instr.key &&
+        'payload' in packed
+      )
+        await parts.payloads?.remove(packed.payload);
+      return { kind, record: decided, stored };
+    }
     if (stored) check?.(stored);
     const before = stored?.record;
     if (before && dropsOccurrence(before, decided)) await finishOccurrence(parts, before, nowMs);

@@ -4,174 +4,153 @@ import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { collected } from '../../support/data/collected.ts';
+import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections } from '../../support/setups/connected.ts';
 
 const { connectedAnew, connected, environment, emulator } = connections({
   time: manualTime(Date.UTC(2031, 0, 1)),
 });
-const message = { key: 'digest', text: 'a' };
-const at = (ptk: Toolkit, hour: number) =>
-  ptk.delays.schedule('mails', message, { cron: `0 ${hour} * * *` });
+const hourMs = 3_600_000;
 const pending = (ptk: Toolkit) => collected(ptk.delays.list());
-const hoursOf = async (ptk: Toolkit) =>
-  (await pending(ptk)).map(({ dueAt }) => dueAt.getUTCHours());
+const advance = (ms: number) => emulator().time.advance(ms);
 
-test('schedules with one key keep their ids when a restart declares them in another order', async () => {
+test('a schedule without an id is refused with the id under which it is stored', async () => {
   const ptk = await connectedAnew();
-  const ids = (await Promise.all([8, 12, 17].map((hour) => at(ptk, hour)))).map(({ id }) => id);
-  expect(ids[0]).toBe('mails/digest');
-  const restarted = await connected();
-  for (const hour of [17, 8, 12, 8]) await at(restarted, hour);
-  expect((await pending(ptk)).map(({ id }) => id)).toEqual(ids);
+  const at = (hour: number, message: object) =>
+    ptk.delays.schedule('mails', { text: 'a', ...message } as never, { cron: `0 ${hour} * * *` });
+  await expect(at(8, { key: 'digest' })).rejects.toThrow('such as id: "mails/digest"');
+  await at(8, { key: 'digest', id: 'mails/digest' });
+  await at(17, { key: 'digest', id: 'mails/digest/0123456789abcdef' });
+  for (const id of ['random-1', 'random-2']) await at(9, { id });
+  await expect(at(8, { key: 'digest' })).rejects.toThrow(/pass its id: "mails\/digest"$/);
+  await expect(at(17, { key: 'digest' })).rejects.toThrow(/its id: "mails\/digest\/0123\w+"$/);
+  await expect(at(9, {})).rejects.toThrow(/cancel its copies: "random-\d", "random-\d"$/);
+  expect(await pending(ptk)).toHaveLength(4);
 });
 
-test('workers that interleave their calls in different orders store each schedule once', async () => {
-  const [one, other] = [await connectedAnew(), await connected()];
-  for (const [ptk, hour] of [
-    [one, 8],
-    [other, 17],
-    [one, 17],
-    [one, 12],
-    [other, 8],
-    [other, 12],
-  ] as const)
-    await at(ptk, hour);
-  expect(await hoursOf(one)).toEqual([8, 12, 17]);
-});
-
-test('a new deployment replaces a single schedule with a warning, and cancelling frees the default id', async () => {
-  await at(await connectedAnew(), 8);
-  const warn = vi.fn();
-  const ptk = await connected({ log: { ...silentLog, warn } });
-  await at(ptk, 9);
-  expect(await hoursOf(ptk)).toEqual([9]);
-  expect(warn).toHaveBeenCalledWith(
-    { delayId: 'mails/digest' },
-    expect.stringContaining('give each an id'),
-  );
-  await ptk.delays.cancel('mails/digest');
-  expect(await at(ptk, 10)).toMatchObject({ id: 'mails/digest' });
-});
-
-test('a schedule keeps a delayed message with its key, and a delayed message that replaces a schedule warns', async () => {
+test('a delayed message that replaces a schedule warns', async () => {
   const warn = vi.fn();
   const ptk = await connectedAnew({ log: { ...silentLog, warn } });
-  await ptk.publish('mails', { ...message, delayMs: 3_600_000 });
-  const { id } = await at(ptk, 8);
-  expect(await hoursOf(ptk)).toEqual([1, 8]);
-  await ptk.publish('mails', { ...message, id, delayMs: 3_600_000 });
-  expect(warn).toHaveBeenCalledWith(
-    { delayId: id },
-    expect.stringContaining('replaces the schedule'),
-  );
+  await ptk.delays.schedule('mails', { id: 'digest', text: 'a' }, { cron: '0 8 * * *' });
+  await ptk.publish('mails', { id: 'digest', text: 'a', delayMs: hourMs });
+  expect(warn).toHaveBeenLastCalledWith({ delayId: 'digest' }, expect.stringContaining('replaces'));
 });
 
-test('schedules with one key and interval but different times of day both stay, also after a restart', async () => {
-  const ptk = await connectedAnew();
-  for (const worker of [ptk, await connected()])
-    for (const hour of [8, 17])
-      await worker.delays.schedule('mails', message, {
-        everyMs: 86_400_000,
-        at: Date.UTC(2031, 0, 1, hour),
-      } as never);
-  expect(await hoursOf(ptk)).toEqual([8, 17]);
-});
-
-test('a single due time does not end the schedule with its key', async () => {
-  const ptk = await connectedAnew();
-  await at(ptk, 8);
-  await ptk.delays.schedule('mails', message, { at: Date.UTC(2031, 0, 1, 17) } as never);
-  expect(await hoursOf(ptk)).toEqual([8, 17]);
-});
-
-/** Another process, and a function that returns its warnings since the last call. */
-async function observed() {
-  const texts: string[] = [];
-  const ptk = await connected({ log: { ...silentLog, warn: (_, text) => void texts.push(text) } });
-  return { ptk, warnings: () => texts.splice(0) };
-}
-const naming = (id: string | undefined) => [expect.stringContaining(`its id: "${id}"`)];
-
-test('a cancel that leaves a schedule of its key warns, and so does a schedule that joins it', async () => {
-  const first = await connectedAnew();
-  const [, second] = [await at(first, 8), await at(first, 9)];
-  await first.delays.schedule('reports', message, { everyMs: 60_000 });
-  const { ptk, warnings } = await observed();
-  expect(await ptk.delays.cancel('mails/digest')).toBe('cancelled');
-  expect(warnings()).toEqual(naming(second.id));
-  await at(ptk, 10);
-  expect(warnings()).toEqual(naming(second.id));
-  await ptk.delays.cancel(second.id);
-  expect(warnings()).toEqual(naming('mails/digest'));
-  await ptk.delays.cancel('mails/digest');
-  expect(warnings()).toEqual([]);
-});
-
-test('a key in place of an id gets a warning with the id that publish returned', async () => {
-  const topic = (await connectedAnew()).topic('mails');
-  const { id } = await topic.publish({}, { key: 'order/17', id: 'reminder', delayMs: 60_000 });
-  const { ptk, warnings } = await observed();
-  const { get, cancel, reschedule } = ptk.delays;
-  const move = (id: string) => reschedule(id, { delayMs: 1 });
-  for (const mistaken of ['order/17', 'mails/order/17'])
-    for (const call of [get, move, cancel, cancel, move, get]) {
-      await call(mistaken);
-      expect(warnings()).toEqual(naming(id));
-    }
-  const lines: string[] = [];
-  await runCli(['delay', 'cancel', 'order/17'], environment(), (line) => lines.push(line));
-  expect(lines.slice(1)).toEqual(naming(id));
-  expect([await cancel('reminder'), warnings()]).toEqual(['cancelled', []]);
-  for (const unknown of ['not-arrived', 'reports/order/17', 'order/17'])
-    expect([await cancel(unknown), warnings()]).toEqual([
-      'cancelled',
-      [expect.stringContaining('matched no delayed message')],
-    ]);
-});
-
-test('cancelling the key of a message that was already published gets a warning', async () => {
-  const publisher = await connectedAnew();
-  const { id, key } = await publisher.publish('mails', { ...message, delayMs: 1_000 });
-  await emulator().time.advance(2_000);
-  const { ptk, warnings } = await observed();
-  await ptk.delays.cancel(key);
-  expect(warnings()).toEqual(naming(id));
-});
-
-const inAnHour = { id: 'daily', key: 'a', text: 'a', delayMs: 3_600_000 };
-const ways: Record<string, (ptk: Toolkit, topic: string) => Promise<unknown>> = {
-  'a schedule': (ptk, topic) =>
-    ptk.delays.schedule(topic, { id: 'daily', text: 'a' }, { cron: '0 9 * * *' }),
-  'a delayed message': (ptk, topic) => ptk.publish(topic, inAnHour),
-  'a delayed message in a transaction': (ptk, topic) =>
-    ptk.transaction((transaction) => ptk.publish(topic, inAnHour, { transaction })),
+const cancellations: Record<string, (ptk: Toolkit, id: string) => Promise<string>> = {
+  'on its own': (ptk, id) => ptk.delays.cancel(id),
+  'in a transaction': (ptk, id) =>
+    ptk.transaction((transaction) => ptk.delays.cancel(id, { transaction })),
 };
 
-test.each(Object.entries(ways))(
-  '%s warns only if its id is pending for another topic',
-  async (_, delay) => {
-    const warn = vi.fn();
-    const ptk = await connectedAnew({ log: { ...silentLog, warn } });
-    for (const topic of ['reports', 'mails']) await ptk.pubsub.createTopic(topic);
-    await delay(ptk, 'reports');
-    await delay(ptk, `projects/${ptk.pubsub.projectId}/topics/reports`);
-    expect(warn).not.toHaveBeenCalled();
-    await delay(ptk, 'mails');
-    expect(warn.mock.calls).toEqual([
-      [
-        {
-          delayId: 'daily',
-          topic: expect.stringMatching(/mails$/),
-          replacedTopic: expect.stringMatching(/reports$/),
-        },
-        expect.stringContaining('give each its own id'),
-      ],
+test.each(Object.entries(cancellations))(
+  'a cancellation %s refuses the key of a waiting message, and remembers any other unknown id',
+  async (_, cancel) => {
+    const ptk = await connectedAnew();
+    expect(await cancel(ptk, 'order-17')).toBe('unknown');
+    await ptk.publish('mails', { key: 'order-17', text: 'a', delayMs: hourMs });
+    await expect(cancel(ptk, 'order-17')).rejects.toThrow('use its id: "mails/order-17"');
+    expect([await cancel(ptk, 'other'), await cancel(ptk, 'other')]).toEqual([
+      'unknown',
+      'unknown',
     ]);
-    await ptk.delays.cancel('daily');
-    await delay(ptk, 'reports');
-    expect(warn).toHaveBeenCalledOnce();
+    expect(await ptk.delays.get('other')).toMatchObject({ state: 'cancelled' });
+    expect(await ptk.delays.reschedule('other', { delayMs: 1 })).toBe('unknown');
+    expect(await cancel(ptk, 'mails/order-17')).toBe('cancelled');
+    expect(await cancel(ptk, 'mails/order-17')).toBe('cancelled');
+    expect(await cancel(ptk, 'order-17')).toBe('unknown');
   },
 );
+
+test('a cancellation refuses the key of a message that its own transaction has delayed', async () => {
+  const ptk = await connectedAnew();
+  const both = ptk.transaction(async (transaction) => {
+    await ptk.publish('mails', { key: 'a', text: 'a', delayMs: hourMs }, { transaction });
+    await ptk.delays.cancel('a', { transaction });
+  });
+  await expect(both).rejects.toThrow('use its id: "mails/a"');
+});
+
+test('the command fails for the key of a waiting message, and names its id', async () => {
+  const ptk = await connectedAnew();
+  await ptk.publish('mails', { key: 'a', text: 'a', delayMs: hourMs });
+  for (const verb of ['get', 'cancel']) {
+    const lines: string[] = [];
+    const print = (line: string) => void lines.push(line);
+    const exitCode = await runCli(['delay', verb, 'a'], environment(), print).catch((error) => {
+      print(error.message);
+      return 1;
+    });
+    expect([exitCode, lines.join()]).toEqual([1, expect.stringContaining('"mails/a"')]);
+  }
+  expect(await pending(ptk)).toHaveLength(1);
+});
+
+type Delay = (ptk: Toolkit, topic: string, more?: object) => Promise<{ dueAt?: Date }>;
+const inAnHour = { id: 'daily', key: 'a', text: 'a', delayMs: hourMs };
+const publishes: Record<string, Delay> = {
+  'a delayed message': (ptk, topic, more) => ptk.publish(topic, { ...inAnHour, ...more }),
+  'a message in a stream': (ptk, topic, more) =>
+    ptk.publish(topic, { ...inAnHour, stream: topic.replace(/.*\//, ''), ...more }),
+  'a message in a transaction': (ptk, topic, more) =>
+    ptk.transaction((transaction) => ptk.publish(topic, { ...inAnHour, ...more }, { transaction })),
+};
+const daily: Delay = (ptk, topic) =>
+  ptk.delays.schedule(topic, { id: 'daily', text: 'a' }, { cron: '0 9 * * *' });
+
+test.each(Object.entries({ ...publishes, 'a schedule': daily }))(
+  '%s is refused while its id waits for another topic',
+  async (_, delay) => {
+    const ptk = await connectedAnew();
+    await delay(ptk, 'reports');
+    await delay(ptk, `projects/${ptk.pubsub.projectId}/topics/reports`);
+    await expect(delay(ptk, 'mails')).rejects.toMatchObject({ code: 'KEY_CONFLICT' });
+    expect(await pending(ptk)).toMatchObject([{ target: expect.stringMatching(/reports$/) }]);
+    await ptk.delays.cancel('daily');
+    await delay(ptk, 'mails');
+    expect(await pending(ptk)).toMatchObject([{ target: expect.stringMatching(/mails$/) }]);
+  },
+);
+
+test('a refused id takes no sequence number from a transaction that commits anyway', async () => {
+  const ptk = await connectedAnew();
+  await ptk.publish('reports', inAnHour);
+  await ptk.transaction((transaction) =>
+    ptk.publish('mails', { ...inAnHour, stream: 's' }, { transaction }).catch(() => {}),
+  );
+  expect(await ptk.publish('mails', { stream: 's', key: 'b', text: 'b' })).toMatchObject({
+    sequence: 1,
+  });
+});
+
+test.each(Object.entries(publishes))(
+  '%s keeps its due time when it is repeated, and starts again with another key, body or delay',
+  async (_, delay) => {
+    const ptk = await connectedAnew();
+    const waitMs = async (more?: object) => {
+      await advance(60_000);
+      const { dueAt } = await delay(ptk, 'mails', more);
+      expect((await ptk.delays.get('daily'))?.dueAt).toEqual(dueAt);
+      return Number(dueAt) - emulator().time.nowMs();
+    };
+    expect([await waitMs(), await waitMs()]).toEqual([hourMs, hourMs - 60_000]);
+    await ptk.delays.reschedule('daily', { delayMs: 5 * hourMs });
+    expect(await waitMs()).toBe(5 * hourMs - 60_000);
+    expect([await waitMs({ text: 'b' }), await waitMs({ text: 'b', key: 'b' })]).toEqual([
+      hourMs,
+      hourMs,
+    ]);
+    const longer = { text: 'b', key: 'b', delayMs: 2 * hourMs };
+    expect(await waitMs(longer)).toBe(2 * hourMs);
+    await ptk.delays.cancel('daily');
+    expect(await waitMs(longer)).toBe(2 * hourMs);
+  },
+);
+
+test('the repeat of a large message leaves no second body', async () => {
+  const ptk = await connectedAnew();
+  for (const _ of [1, 2]) await ptk.publish('mails', { ...inAnHour, text: 'a'.repeat(200_000) });
+  expect(await storedIn(ptk, 'payloads').count()).toBe(1);
+});
 
 test.each([
   ['small', 'new'],

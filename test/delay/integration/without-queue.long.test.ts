@@ -1,9 +1,11 @@
 import { v1 } from '@google-cloud/pubsub';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
+import { cloudTasksClient } from '../../../src/entry/tasks.ts';
 import { deniedMs } from '../../../src/shared/core/denials.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import { onFirestore } from '../../support/databases/database-under-test.ts';
+import { collected } from '../../support/data/collected.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
 
@@ -43,12 +45,24 @@ describe('delayed messages without a queue', () => {
     expect(keys().sort()).toEqual(['plain', 'within']);
     for (const days of [18, 18, 3]) expect(await tickAfter(days * 1_440 * minute)).toBe(0);
     expect(await tickAfter(1_440 * minute)).toBe(1);
-    expect([tasks(), await storedIn(ptk, 'retries').count()]).toEqual([[], 0]);
+    expect(tasks()).toEqual([]);
+  });
+
+  test('are one record each', async () => {
+    const { ptk } = await started();
+    await ptk.publish('calls', { text: 'a', delayMs: minute });
+    await ptk.transaction((transaction) =>
+      ptk.publish('calls', { key: 'b', text: 'b', delayMs: minute }, { transaction }),
+    );
+    const counts = (['delays', 'retries', 'untasked', 'outbox'] as const).map((name) =>
+      storedIn(ptk, name).count(),
+    );
+    expect(await Promise.all(counts)).toEqual([2, 0, 0, 0]);
   });
 
   test('recur, are tried again after a failure, and are still released once there is a queue', async () => {
     const { ptk, tickAfter, keys } = await started();
-    await ptk.delays.schedule('calls', { key: 'often', text: 'a' }, { everyMs: 10 * minute });
+    await ptk.delays.schedule('calls', { id: 'often', text: 'a' }, { everyMs: 10 * minute });
     // The client would retry a fault of the emulator until its timeout, in real time.
     const failing = vi
       .spyOn(v1.PublisherClient.prototype, 'publish')
@@ -56,13 +70,18 @@ describe('delayed messages without a queue', () => {
     onTestFinished(() => failing.mockRestore());
     await advance(10 * minute);
     expect(await ptk.tick()).toMatchObject({ published: 0, failed: 1 });
+    // The back-off doubles from one second.
+    const attempts = [];
+    for (const ms of [999, 1, 1_999, 1])
+      attempts.push(await tickAfter(ms).then(() => failing.mock.calls.length));
+    expect(attempts).toEqual([1, 2, 2, 3]);
     failing.mockRestore();
     expect(await tickAfter(2 * minute)).toBe(1);
     await advance(10 * minute);
     const queued = await withQueue.connected({ relay: false });
     await queued.delays.get('opens the queue');
     expect((await queued.tick()).published).toBe(1);
-    expect([keys().length, tasks().length]).toEqual([2, 1]);
+    expect([keys().length, tasks().length]).toEqual([2, 0]);
   });
 
   test('are published by the timer of any process that has CPU', async () => {
@@ -107,6 +126,8 @@ describe('delayed messages without a queue', () => {
     await ptk.publish('bills', { text: 'a', delayMs: 2 * minute });
     await advance(minute);
     await neighbour.deniedTick();
+    const claimed = await collected(ptk.delays.list('releasing'));
+    expect([neighbour.denied.mock.calls.length, claimed.length]).toEqual([1, 1]);
     neighbour.denied.mockClear();
     await advance(minute);
     expect(await neighbour.deniedTick()).toMatchObject({ published: 1, failed: 0 });
@@ -136,22 +157,38 @@ describe('delayed messages without a queue', () => {
     expect(await neighbour.ptk.tick()).toMatchObject({ published: 1 });
   });
 
-  test('get their tasks from a process that was denied the tombstone of another topic', async () => {
-    const { ptk } = await started();
+  test('leave the tombstone of a cancellation to other processes if their topic is denied', async () => {
+    const { ptk, tickAfter } = await started();
     const neighbour = await deniedCalls();
-    // Replaces a delayed message from a process that is denied publishing the placeholder
-    // (tombstone) for the old one. The record that a task must be created is then left for other
-    // processes.
-    const leaveMark = async (topic: string) => {
-      const message = { id: topic, stream: topic, text: 'a', delayMs: minute };
-      await ptk.publish(topic, message);
-      await neighbour.whileDenied(() => ptk.publish(topic, message), topic);
-      await advance(10_000);
-    };
-    await leaveMark('calls');
-    expect(await neighbour.deniedTick()).toMatchObject({ failed: 1 });
-    await leaveMark('bills');
-    expect(await neighbour.deniedTick()).toMatchObject({ tasksCreated: 1 });
+    await ptk.publish('calls', { id: 'a', key: 'a', stream: 's', text: 'a', delayMs: 60 * minute });
+    expect(await neighbour.whileDenied(() => neighbour.ptk.delays.cancel('a'))).toBe('cancelled');
+    expect([waitingKeys('calls'), await tickAfter(minute)]).toEqual([[], 1]);
+    const name = `projects/${ptk.projectId}/subscriptions/calls`;
+    expect(emulator().pubsub.messages(name)).toMatchObject([
+      { message: { attributes: { 'ptk-key': 'a', 'ptk-seq': '1', 'ptk-tombstone': 'cancelled' } } },
+    ]);
+  });
+
+  test('whose release keeps failing hide no other message', async () => {
+    const { ptk, tickAfter } = await started();
+    await ptk.publish(
+      'gone',
+      Array.from({ length: 130 }, () => ({ text: 'a', delayMs: minute })),
+    );
+    const { publish } = v1.PublisherClient.prototype;
+    const failing = vi.spyOn(v1.PublisherClient.prototype, 'publish').mockImplementation(function (
+      this: unknown,
+      ...call
+    ) {
+      const isGone = call[0].topic?.endsWith('/gone');
+      return isGone ? Promise.reject(new Error('unavailable')) : publish.apply(this, call);
+    });
+    onTestFinished(() => failing.mockRestore());
+    await ptk.publish('calls', { text: 'a', delayMs: minute + 1 });
+    await advance(minute + 1);
+    expect(await ptk.tick()).toMatchObject({ published: 1, failed: 130 });
+    failing.mockRestore();
+    expect([await tickAfter(999), await tickAfter(1)]).toEqual([0, 130]);
   });
 
   test("do not move to another service's queue during a long wait", async () => {
@@ -165,12 +202,70 @@ describe('delayed messages without a queue', () => {
     expect([tasks(), await tickAfter(day)]).toEqual([[], 1]);
   });
 
-  if (onFirestore)
-    test('are refused without CPU between requests, unless a tick is expected', async () => {
-      const ptk = await connectedAnew({ emulator: withoutTasks({ K_SERVICE: 'shop' }) });
-      const publishing = () => ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
-      await expect(publishing()).rejects.toMatchObject({ code: 'INVALID_SETTINGS' });
+  describe('in a push service', () => {
+    const onCloudRun = () => ({ emulator: withoutTasks({ K_SERVICE: 'shop' }) });
+    const publishing = (ptk: Toolkit) => ptk.publish('calls', { text: 'a', delayMs: minute });
+    const pushService = async (connect: typeof connected, more = {}) => {
+      const ptk = await connect({ ...onCloudRun(), ...more });
       await ptk.receive('shipping', () => {});
-      await expect(publishing()).resolves.toMatchObject({ key: 'a' });
+      return ptk;
+    };
+
+    test.each([{}, { cpu: 'requests' }])(
+      'are refused without a sign of a tick: %j',
+      async (more) => {
+        const ptk = await pushService(connectedAnew, more);
+        const refusal = { code: 'INVALID_SETTINGS', message: expect.stringContaining('ptk.work') };
+        await expect(publishing(ptk)).rejects.toMatchObject(refusal);
+        const daily = ptk.delays.schedule('calls', { id: 'a', text: 'a' }, { cron: '@daily' });
+        await expect(daily).rejects.toMatchObject(refusal);
+        expect(await collected(ptk.delays.list())).toEqual([]);
+      },
+    );
+
+    test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
+      ['has mounted ptk.work', async (ptk) => ptk.work],
+      ['has had a tick', (ptk) => ptk.tick()],
+      ['has an instance that had a tick', async () => (await pushService(connected)).tick()],
+      [
+        'shares its database with a worker',
+        async () => {
+          const worker = await connected({ emulator: withoutTasks() });
+          await worker.subscribe('billing', () => {});
+          await worker.close();
+        },
+      ],
+    ])('are accepted if it %s', async (_, sign) => {
+      const ptk = await pushService(connectedAnew);
+      await sign(ptk);
+      await expect(publishing(ptk)).resolves.toHaveProperty('dueAt');
     });
+  });
+});
+
+describe('a delayed message whose task is lost', () => {
+  async function purged(options: object) {
+    const ptk = await withQueue.connectedAnew(options);
+    await createSubscription(ptk, 'calls');
+    await ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
+    const client = cloudTasksClient(ptk.projectId, emulator().env.CLOUD_TASKS_EMULATOR_HOST);
+    onTestFinished(() => client.close());
+    await client.deleteTask({ name: tasks()[0]?.name });
+    return ptk;
+  }
+
+  test('is published by a worker, after the head start of its task', async () => {
+    const ptk = await purged({});
+    await advance(minute + 999);
+    await ptk.settled();
+    expect(waitingKeys('calls')).toEqual([]);
+    await advance(1);
+    await expect.poll(() => waitingKeys('calls')).toEqual(['a']);
+  });
+
+  test('is published by the next tick', async () => {
+    const ptk = await purged({ cpu: 'requests', relay: false });
+    await advance(2 * minute);
+    expect([(await ptk.tick()).published, waitingKeys('calls')]).toEqual([1, ['a']]);
+  });
 });

@@ -26,8 +26,6 @@ export type Helped = { readonly won: number; readonly lost: number; readonly isC
 
 type Runner = {
   mayBegin(): boolean;
-  /** Whether this process must watch for records of its own, whatever its rank. */
-  mustWatch?(): boolean;
   /** Watches the records, and runs each on time. */
   startOwning(): RunningWork;
   /** Claims as many due records as can start. */
@@ -79,7 +77,7 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
     if (!canServe()) void change({ ...own, kind: 'leave' });
     else if (phase !== 'starting') void change({ ...own, kind: 'fillVacancy' });
     const before = seen;
-    const isAlone = !current || phase === 'starting' || isRestricted() || runner.mustWatch?.();
+    const isAlone = !current || phase === 'starting' || isRestricted();
     seen = {
       rank: isAlone ? 0 : rankOf(current, own.member),
       calledAtMs: current?.calledAtMs ?? 0,
@@ -105,12 +103,6 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   const takeOver = (from: string | undefined) => {
     if (canServe() && phase !== 'starting')
       void change({ ...own, kind: 'takeOver', from, nowMs: clock.nowMs() });
-  };
-
-  /** While a duty has no members, the first process that does its work becomes the owner. */
-  const worked = () => {
-    takeOver(undefined);
-    update();
   };
 
   const call = () => {
@@ -143,11 +135,10 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
   };
 
   return {
-    /** Starts the work of an owner or a standby. Call it again when `mustWatch` changes. */
+    /** Starts the work of an owner or a standby. */
     update,
     busy,
     caughtUp,
-    worked,
 
     expect(dueAtMs: number): void {
       storedDueAtMs = dueAtMs;
@@ -162,7 +153,9 @@ export function createDuty(records: DueTimes, sharing: Sharing, runner: Runner) 
         steppedDownAtMs = clock.monotonicMs();
         void change({ ...own, kind: 'stepDown' });
       }
-      worked();
+      // While a duty has no members, the first process that does its work becomes the owner.
+      takeOver(undefined);
+      update();
     },
 
     async stop(): Promise<void> {
