@@ -17,7 +17,10 @@ import { recordStoreContract, recordTests } from '../../../src/testing/contracts
 import { streamStoreContract } from '../../../src/testing/contracts/stream-store.ts';
 import { batchTransactionsContract } from '../../support/databases/contracts/batch-transactions.ts';
 import { deadLetterStoreContract } from '../../support/databases/contracts/dead-letter-store.ts';
-import { delayTransactionsContract } from '../../support/databases/contracts/delay-transactions.ts';
+import {
+  type DelayTransactionsUnderTest,
+  delayTransactionsContract,
+} from '../../support/databases/contracts/delay-transactions.ts';
 import { fifoTransactionsContract } from '../../support/databases/contracts/fifo-transactions.ts';
 
 /**
@@ -28,6 +31,7 @@ export type StoreUnderTest<Transaction> = {
   readonly write: (transaction: Transaction, id: string) => unknown;
   /** Whether the write of this id was committed. */
   readonly isWritten: (id: string) => Promise<boolean>;
+  readonly plantMark: DelayTransactionsUnderTest<Transaction>['plantMark'];
 };
 
 /**
@@ -86,9 +90,9 @@ export function storeContract<Transaction>(
   );
   port('relayLeases', leasesContract, (store) => store.relayLeases);
   port('delays', delayLedgerContract, (store) => store.delays);
-  port('delayTransactions', delayTransactionsContract<Transaction>, (store) => ({
-    delays: store.delays,
-    delayTransactions: store.delayTransactions,
+  port('delayTransactions', delayTransactionsContract<Transaction>, (store, { plantMark }) => ({
+    ...store,
+    plantMark,
     transaction: (work) => store.transaction(work),
   }));
   port('deadLetters', deadLetterStoreContract, (store) => store.deadLetters);
@@ -152,18 +156,18 @@ export function storeMembersContract<Transaction>(
     assert.equal('counter' in state && state.counter.next, 3);
   });
 
-  test('a transaction sees the ledger entry that it has written, as uncommitted', async () => {
+  test('a transaction sees the ledger entry that it has written', async () => {
     const { delayTransactions: ledger, transaction: transact } = (await open()).store;
     const record = neverScheduled('call', Date.UTC(2100, 0, 1), 'op', 'incarnation');
     const look = async (transaction: Transaction) => {
       const [found] = await ledger.lookWithin(transaction, [ledgerKeyOf('call')]);
-      return [found?.stored?.record.id, found?.isUncommitted ?? false];
+      return found?.stored?.record.id;
     };
     await transact(async (transaction) => {
-      await ledger.setWithin(transaction, record, 'mark', 0);
-      assert.deepEqual(await look(transaction), ['call', true]);
+      await ledger.setWithin(transaction, record);
+      assert.deepEqual(await look(transaction), 'call');
     });
-    assert.deepEqual(await transact(look), ['call', false]);
+    assert.deepEqual(await transact(look), 'call');
   });
 
   test('watchRelayLease reports a missing record, and then an alert', async () => {

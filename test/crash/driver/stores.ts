@@ -21,12 +21,6 @@ export type StoreAccess = {
   close?(): Promise<unknown>;
 };
 
-/**
- * After a crash, the old task of a rescheduled message can stay until its due time, and then
- * publishes nothing (docs/reference/delays.md). No test waits this long for such a task.
- */
-const distantMs = 12 * 3_600_000;
-
 async function postgresAccess(world: World, id: string, { scenario }: Case): Promise<StoreAccess> {
   const { query, url } = await world.postgres();
   await query('INSERT INTO totals SELECT $1, unnest($2::text[]), 0', [
@@ -43,7 +37,6 @@ async function postgresAccess(world: World, id: string, { scenario }: Case): Pro
       FROM ${id}.outbox WHERE state = 'pending'
     UNION SELECT format('%s has parked messages in stream %s', consumer, stream) FROM ${id}.parked
     UNION SELECT format('%s has a stored retry', record::json ->> 'consumer') FROM ${id}.retries
-      WHERE NOT (record::json ->> 'consumer' = 'ptk-release' AND (record::json ->> 'dueAtMs')::numeric > $1)
     UNION SELECT format('the delayed message %s is %s', key, state) FROM ${id}.delays_view
     UNION SELECT format('%s is at %s of %s in stream %s', consumer, c.last_sequence, s.last_sequence, stream)
       FROM ${id}.cursors_view c JOIN ${id}.streams_view s USING (stream)
@@ -52,7 +45,7 @@ async function postgresAccess(world: World, id: string, { scenario }: Case): Pro
     url,
     rows: async () => (await query(rows, [id]))[0],
     unfinished: async () =>
-      (await query(unfinished, [world.nowMs() + distantMs])).map(({ text }) => text),
+      (await query(unfinished)).map(({ text }) => text),
     describe: () => describePostgres(query, id),
   };
 }

@@ -109,10 +109,10 @@ describe('an invalid delay request makes one dead letter with a reason, and no t
       /^ptk-target is "dead"; it must be one of .*\/final, .*\/other$/,
     ],
     [
-      'an id without a ledger',
+      'an id without a handler',
       'plain',
       { 'ptk-delay-ms': '60000', 'ptk-delay-id': 'order-4' },
-      /^ptk-delay-id is set, but no ledger is configured$/,
+      /^ptk-delay-id is set, but a handler-less task cannot be changed$/,
     ],
     [
       'a due time that is no date, without a handler',

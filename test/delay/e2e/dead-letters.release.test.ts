@@ -149,15 +149,9 @@ test('a handler-less function that may only read the database uses the topic, an
   );
 });
 
-const releases: [where: string, ledger: string][] = [
-  ['App Engine', 'ids'],
-  ['a function', 'all'],
-  ['App Engine', 'all'],
-];
-
-test.each(searchSize({ usual: releases.slice(0, 2), search: releases }))(
-  'the release on %s stores a message that its topic rejects, and a retry publishes it (DELAY_LEDGER=%s)',
-  async (where, ledger) => {
+test.each(['App Engine', 'a function'])(
+  'the release on %s stores a message that its topic rejects, and a retry publishes it',
+  async (where) => {
     const { pubsub, deployed, releasePort, startDelay, publish, held, list, run } = await setUp();
     const createFinal = async (settings = {}) => {
       await Promise.all([pubsub.subscription('final').delete(), pubsub.topic('final').delete()]);
@@ -174,17 +168,14 @@ test.each(searchSize({ usual: releases.slice(0, 2), search: releases }))(
     };
     const start = target ? startReleaseFunction : startAppEngine;
     onTestFinished((await start({ ...deployed, ...target, PORT: releasePort })).kill);
-    await startDelay({ ...target, DELAY_LEDGER: ledger });
+    await startDelay({ ...target });
     await publish({ 'ptk-key': 'a', 'ptk-delay-ms': '1' });
     await expect.poll(() => held('dead')).toHaveLength(1);
     const [letter] = await list();
     expect(letter).toMatchObject({ key: 'a', consumer: '', reason: 'refused' });
 
     await createFinal();
-    // If the delayed message has no database record, its task does not name the destination topic,
-    // so the command needs `FINAL_TOPIC`.
-    const variables = ledger === 'ids' ? { FINAL_TOPIC: 'final' } : {};
-    expect(await run(['retry', letter.id], variables)).toMatchObject({ published: 1 });
+    expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
     expect(await list()).toEqual([]);
     expect(held('final')).toMatchObject([{ attributes: { 'ptk-key': 'a' } }]);
   },

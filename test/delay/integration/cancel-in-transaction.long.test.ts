@@ -94,17 +94,17 @@ test('a cancellation creates no task for a later message with the same id', asyn
   expect(tasks()).toHaveLength(1);
 });
 
-test('a key in place of the id gets one warning that names the id', async () => {
-  const { ptk, warnings } = await begin();
+test('a key in place of the id is refused with the id', async () => {
+  const { ptk } = await begin();
   await ptk.publish('orders', timeout);
-  await userData(ptk).transaction((transaction) => ptk.delays.cancel('timeout', { transaction }));
-  await ptk.settled();
-  expect(warnings).toEqual([expect.stringContaining(`use its id: "${id}"`)]);
+  await expect(
+    userData(ptk).transaction((transaction) => ptk.delays.cancel('timeout', { transaction })),
+  ).rejects.toThrow(`use its id: "${id}"`);
 });
 
 test('cancel may be a callback of map', async () => {
   const { ptk } = await begin();
-  expect(await Promise.all(['a', 'b'].map(ptk.delays.cancel))).toEqual(['cancelled', 'cancelled']);
+  expect(await Promise.all(['a', 'b'].map(ptk.delays.cancel))).toEqual(['unknown', 'unknown']);
 });
 
 test('a transaction in place of the options is refused, and cancels nothing', async () => {

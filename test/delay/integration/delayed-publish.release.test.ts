@@ -108,14 +108,14 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
     await time.advance(7_200_000);
     expect(got).toEqual(['report', 'report']);
     await expect(
-      ptk.delays.schedule('reports', { text: 'a', stream: 's' }, { everyMs: 60_000 }),
+      ptk.delays.schedule('reports', { id: 'a', text: 'a', stream: 's' }, { everyMs: 60_000 }),
     ).rejects.toThrow('a recurring message would repeat its sequence number');
   });
 
-  test('that is scheduled twice with the same key and no id is a single schedule', async () => {
+  test('that is scheduled twice with the same id is a single schedule', async () => {
     const ptk = await connectedAnew();
     const schedule = () =>
-      ptk.delays.schedule('reports', { key: 'daily', text: 'report' }, { everyMs: 86_400_000 });
+      ptk.delays.schedule('reports', { id: 'reports/daily', text: 'report' }, { everyMs: 86_400_000 });
     expect([(await schedule()).id, (await schedule()).id]).toEqual([
       'reports/daily',
       'reports/daily',

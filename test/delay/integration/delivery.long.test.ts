@@ -28,7 +28,7 @@ const delays: [string, number][] = [
 ];
 
 describe.each<[string, Record<string, string>]>([
-  ['without the ledger', {}],
+  ['without an id', {}],
   ['with the ledger', ledgered],
 ])('%s', (_, id) => {
   test.each(delays)(
@@ -88,7 +88,7 @@ describe.each([
   ['60 s behind', -60 * second],
 ])('with a clock of function and release %s', (_, skewMs) => {
   test.each<[string, Record<string, string>]>([
-    ['without the ledger', {}],
+    ['without an id', {}],
     ['with the ledger', ledgered],
   ])(
     'a message %s arrives on time by the service’s clock, for delays of 1 s to 31 days',

@@ -4,9 +4,8 @@ import { deadLetterTopic } from '../../../src/low-level/dead-letter-topic.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
-import type { DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { searchSize } from '../../support/runner/seed.ts';
-import { unentered } from '../../support/setups/memory-delay-layer.ts';
+import { type DelaySetup, unentered } from '../../support/setups/tasks-without-entry.ts';
 import {
   callsOf,
   cameAt,
@@ -28,7 +27,7 @@ const { armed, scheduled } = oneMessage(stacks);
 const { faults } = emulator;
 afterEach(() => faults.reset());
 
-const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
+const ledgers: [string, Record<string, string>, DelaySetup][] = [
   ['without an entry in the ledger', {}, unentered],
   ['without an id', {}, {}],
   ['under an id', { 'ptk-delay-id': 'order-7' }, {}],

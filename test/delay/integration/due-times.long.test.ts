@@ -16,7 +16,7 @@ const badInstant = (text: string) =>
 const draft = { data: Buffer.from('x'), key: 'k' };
 
 describe.each<[string, Record<string, string>]>([
-  ['without the ledger', {}],
+  ['without an id', {}],
   ['with the ledger', { 'ptk-delay-id': 'order-7' }],
 ])('delay attributes, %s:', (_, id) => {
   test.each([

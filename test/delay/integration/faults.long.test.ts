@@ -1,9 +1,8 @@
 import { afterEach, describe, expect, test } from 'vitest';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
-import type { DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { searchSize } from '../../support/runner/seed.ts';
-import { unentered } from '../../support/setups/memory-delay-layer.ts';
+import { type DelaySetup, unentered } from '../../support/setups/tasks-without-entry.ts';
 import {
   callsOf,
   cameAt,
@@ -25,7 +24,7 @@ const loseCommits = (times: number) =>
 /** A payload that is too large to fit into a task. */
 const large = 'x'.repeat(100_000);
 
-describe.each<[string, Record<string, string>, Partial<DelayParts>]>([
+describe.each<[string, Record<string, string>, DelaySetup]>([
   ['without an entry in the ledger', {}, unentered],
   ['without an id', {}, {}],
   ['under an id', { 'ptk-delay-id': 'order-7' }, {}],

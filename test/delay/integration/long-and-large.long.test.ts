@@ -1,9 +1,8 @@
 import { describe, expect, test } from 'vitest';
 import { cloudTasksScheduler } from '../../../src/shared/backends/google/tasks.ts';
 import { envelopeOf } from '../../../src/shared/backends/transports/push.ts';
-import type { DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
-import { unentered } from '../../support/setups/memory-delay-layer.ts';
+import { type DelaySetup, unentered } from '../../support/setups/tasks-without-entry.ts';
 import { patientSystem as system } from '../../support/time/patient-system.ts';
 import { oneMessage } from '../support/dispatches.ts';
 import {
@@ -20,7 +19,7 @@ const { time, emulator, tasks, open } = stacks;
 const { armed } = oneMessage(stacks);
 
 const ledgered = { 'ptk-delay-id': 'order/7' };
-const ledgers: [string, Record<string, string>, Partial<DelayParts>][] = [
+const ledgers: [string, Record<string, string>, DelaySetup][] = [
   ['without an entry in the ledger', {}, unentered],
   ['without an id', {}, {}],
   ['under an id', ledgered, {}],

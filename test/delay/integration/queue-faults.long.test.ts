@@ -1,7 +1,7 @@
 import type { RequestHandler } from 'express';
 import { describe, expect, test } from 'vitest';
 import { createRepair, type Repaired } from '../../../src/shared/delay/repair.ts';
-import { unentered } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 import { cameAt, oneMessage, outcomeOf } from '../support/dispatches.ts';
 import {
   type DelayStack,
@@ -37,7 +37,7 @@ function gatedDispatches() {
   return { answer, parser };
 }
 
-describe('without the ledger', () => {
+describe('a task of an earlier release, without a ledger entry', () => {
   test('repair reports a paused queue, and the message arrives once after resume', async () => {
     const stack = await open({ delay: unentered });
     await scheduled(stack, {});
@@ -104,11 +104,11 @@ describe('without the ledger', () => {
 });
 
 describe.each([
-  ['under an id', { 'ptk-delay-id': 'order-7' }, false],
-  ['under its key, where the ledger knows every message', {}, true],
-])('with the ledger, %s', (_, id, ledgerAll) => {
+  ['under an id', { 'ptk-delay-id': 'order-7' }, 'order-7'],
+  ['without an id', {}, expect.stringMatching(/^[0-9a-f]{64}$/)],
+])('with the ledger, %s', (_, id, storedId) => {
   test('repair reports a paused queue and changes nothing; the message arrives after resume', async () => {
-    const stack = await open({ delay: { ledgerAll } });
+    const stack = await open();
     const dueAtMs = await scheduled(stack, id);
     await tasks.pauseQueue({ name: stack.queue });
     await stack.pass(dueAtMs + minute - time.nowMs());
@@ -126,7 +126,7 @@ describe.each([
   });
 
   test('after a purge, concurrent repairs create one task, and the message arrives on time', async () => {
-    const stack = await open({ delay: { ledgerAll } });
+    const stack = await open();
     const dueAtMs = await scheduled(stack, id);
     await tasks.purgeQueue({ name: stack.queue });
     await stack.pass(minute);
@@ -142,7 +142,7 @@ describe.each([
   });
 
   test('after a purge, a repair past the due time delivers the message immediately, once', async () => {
-    const stack = await open({ delay: { ledgerAll } });
+    const stack = await open();
     await scheduled(stack, id);
     await tasks.purgeQueue({ name: stack.queue });
     await stack.pass(50 * day);
@@ -154,14 +154,14 @@ describe.each([
   });
 
   test('repair reports a deleted queue, and recreates the task once the queue exists again', async () => {
-    const stack = await open({ delay: { ledgerAll } });
+    const stack = await open();
     const { queue, repair } = stack;
     await scheduled(stack, id);
     await tasks.deleteQueue({ name: queue });
     await stack.pass(minute);
     const reason = expect.stringMatching(/^Cloud Tasks: /);
     const failures = [
-      { id: ledgerAll ? expect.stringMatching(/^[0-9a-f]{64}$/) : 'order-7', reason },
+      { id: storedId, reason },
     ];
     expect(await repair()).toEqual(
       repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }),
@@ -179,7 +179,7 @@ describe.each([
   });
 
   test('repair moves a message from a deleted queue to the new queue, keeping its due time', async () => {
-    const stack = await open({ delay: { ledgerAll } });
+    const stack = await open();
     const dueAtMs = await scheduled(stack, id);
     await tasks.deleteQueue({ name: stack.queue });
     const { ledger, payloads, scheduler, system } = stack;

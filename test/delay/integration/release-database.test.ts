@@ -71,7 +71,7 @@ describe("a program on the default database, whose release reads Terraform's", (
       own.runTransaction((transaction) => ptk.publish('calls', later, { transaction })),
     ).rejects.toMatchObject(refusal);
     await expect(
-      ptk.delays.schedule('calls', { text: 'a' }, { everyMs: 60_000 }),
+      ptk.delays.schedule('calls', { id: 'minutely', text: 'a' }, { everyMs: 60_000 }),
     ).rejects.toMatchObject(refusal);
     expect([schedule.mock.calls, (await own.collection('ptk-delays').get()).size]).toEqual([[], 0]);
     await expect(ptk.publish('calls', { key: 'now', text: 'a' })).resolves.toMatchObject({

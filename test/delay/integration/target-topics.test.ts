@@ -55,7 +55,7 @@ describe('from topic to topic', () => {
   });
 
   describe.each<[string, Record<string, string>]>([
-    ['without the ledger', {}],
+    ['without an id', {}],
     ['with the ledger', { 'ptk-delay-id': 'a' }],
   ])('when due messages return to the source topic, %s', (_, id) => {
     test.each([0, 60 * second])(

@@ -51,7 +51,7 @@ export const storedEntry = (
 export const wanted = (changes: Partial<RequestedEntry> = {}): RequestedEntry => ({
   id: 'order 7',
   dueAtMs: 95_000,
-  target: 'other',
+  target: 'final',
   key: 'l',
   seqRef: null,
   queue: 'q2',

@@ -25,12 +25,12 @@ import { system as real } from '../../../src/shared/core/time.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import { createDelays } from '../../../src/shared/delay/client.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
-import { createDelay, type DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { createRelease } from '../../../src/shared/delay/release.ts';
 import { createRepair } from '../../../src/shared/delay/repair.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { keptMeter } from '../../support/setups/memory-dedup-workers.ts';
+import { type DelaySetup, delayOf } from '../../support/setups/tasks-without-entry.ts';
 import { withoutPauses } from '../../support/time/clocks.ts';
 import { hangMs } from '../../support/time/until.ts';
 
@@ -50,7 +50,7 @@ type Queue = NonNullable<
 export type StackParts = {
   /** How far the clock of the delay function and release service is ahead of the emulator's. */
   readonly skewMs?: number;
-  readonly delay?: Partial<DelayParts>;
+  readonly delay?: DelaySetup;
   readonly release?: Partial<ReleaseParts>;
   readonly queue?: Queue;
   /** Whether due messages are published back to their source topic. */
@@ -188,7 +188,7 @@ export async function delayStacks(options: EmulatorOptions = {}) {
     let underWay = 0;
     const store = firestoreRecordStore<DedupRecord>(db, system.clock, `${prefix}ptk-dedup`);
     const push = createPush({
-      handle: createDelay({ ...parts, store, topicOf, ...given.delay }),
+      handle: delayOf({ ...parts, store, topicOf, ...given.delay }),
       deadLetters,
       log: silentLog,
     });

@@ -4,7 +4,8 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryDelayLedger } from '../../../src/testing/memory-delays.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 import { gate, manualSystem } from '../../support/time/manual-system.ts';
 
 const context = { signal: new AbortController().signal };

@@ -159,7 +159,7 @@ test('a redelivery publishes the tombstone that its first delivery could not', a
 test.each([
   [{ 'ptk-cancel': ' ' }, {}, /delay id must be a non-empty/],
   [{ ...cancellation, 'ptk-delay-ms': '5' }, {}, /ptk-cancel and ptk-delay-ms are both set/],
-  [cancellation, { handlerless: true }, /no ledger is configured/],
+  [cancellation, { handlerless: true }, /a handler-less task cannot be changed/],
 ])(
   'the cancellation %j with the parts %j becomes a dead letter',
   async (attributes, parts, detail) => {
@@ -211,12 +211,11 @@ test('each cancellation that matches no message is logged with its id', async ()
   const log = { ...silentLog, warn: vi.fn() };
   const other = { 'ptk-key': 'cancel 2', 'ptk-cancel': 'call-18' };
   const published = [cancellation, { ...cancellation, 'ptk-key': 'cancel 3' }, other];
-  const { deliver, parts } = await setUp(published, 1_000, { log });
+  const { deliver } = await setUp(published, 1_000, { log });
   for (const index of [0, 0, 1, 2]) await deliver(index);
-  await createDelays({ ...parts, log, calendar: plainCalendar }).cancel('call-19');
   const unmatched = expect.stringContaining('matched no delayed message');
   expect(log.warn.mock.calls.map(([{ delayId }, text]) => [delayId, text])).toEqual(
-    ['call-17', 'call-17', 'call-18', 'call-19'].map((id) => [id, unmatched]),
+    ['call-17', 'call-17', 'call-18'].map((id) => [id, unmatched]),
   );
 });
 

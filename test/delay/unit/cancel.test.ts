@@ -178,7 +178,7 @@ describe('cancel of an unknown id', () => {
   ])('%s that arrives later', async (_, publishedMs, reason, published) => {
     const world = setUpDelay();
     await world.system.time.advance(1_000);
-    expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'cancelled' });
+    expect(await world.delays.cancel('order 7')).toEqual({ outcome: 'unknown' });
     expect(await world.delay(delayedMessage('a', publishedMs), context)).toEqual({
       kind: 'ack',
       reason,

@@ -125,7 +125,7 @@ describe('schedule', () => {
     failure.schedule = later;
     await expect(delays.schedule(draft, inFive)).rejects.toThrow(later);
     failure.schedule = undefined;
-    expect(await delays.schedule(draft, inFive)).toMatchObject({ generation: 2 });
+    expect(await delays.schedule(draft, inFive)).toMatchObject({ generation: 1 });
     expect(tasks.size).toBe(1);
   });
 });
@@ -255,6 +255,9 @@ describe('reschedule', () => {
     await world.delays.schedule(draft, inFive);
     await world.release(world.task(0));
     expect(await world.delays.reschedule('order 7', nowMs + 9_000)).toEqual({ outcome: 'tooLate' });
+    await world.delays.cancel('order 9');
+    expect(await world.delays.reschedule('order 9', nowMs + 9_000)).toEqual({ outcome: 'unknown' });
+    await world.delays.schedule(draft, { ...inFive, id: 'order 9' });
     await world.delays.cancel('order 9');
     expect(await world.delays.reschedule('order 9', nowMs + 9_000)).toEqual({
       outcome: 'cancelled',

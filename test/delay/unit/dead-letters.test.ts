@@ -4,7 +4,8 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { payloadRef } from '../../../src/shared/delay/payloads.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 
 const context = { signal: new AbortController().signal };
 const refused = new ToolkitError('REFUSED', 'no');

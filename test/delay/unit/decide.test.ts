@@ -21,12 +21,10 @@ const delayed = (delayMs: number) => ({ 'ptk-delay-ms': String(delayMs) });
 /** The expected decision to create a task that is due `dueMs` after the publish time. */
 const task = (
   dueMs: number,
-  scheduledForMs = dueMs,
   instruction = `after ${dueMs}`,
 ): DelayPlan => ({
   kind: 'task',
   dueAtMs: publishTimeMs + dueMs,
-  scheduledForMs: publishTimeMs + scheduledForMs,
   instruction,
 });
 
@@ -47,9 +45,7 @@ describe('planDelay', () => {
       { kind: 'hold', forMs: 5_000 },
     ],
     ['5,001 ms with holdMs 5,000', delayed(5_001), { holdMs: 5_000 }, task(5_001)],
-    ['18 days', delayed(18 * day), {}, task(18 * day)],
-    ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
-    ['400 days', delayed(400 * day), {}, task(400 * day, 18 * day)],
+    ['400 days', delayed(400 * day), {}, task(400 * day)],
     ['a default of 250 ms', {}, { defaultMs: 250 }, { kind: 'hold', forMs: 250 }],
     ['a default of 251 ms', {}, { defaultMs: 251 }, task(251)],
     ['a delay of 0 overrides the default', delayed(0), { defaultMs: 5_000 }, { kind: 'now' }],
@@ -59,17 +55,16 @@ describe('planDelay', () => {
   });
 
   test.each<[string, Record<string, string>, Partial<PlanRules>, DelayPlan]>([
-    ['no due time', {}, {}, task(0, 0, 'now')],
+    ['no due time', {}, {}, task(0, 'now')],
     ['the publish time itself', delayed(0), {}, task(0)],
     ['1 ms', delayed(1), {}, task(1)],
     ['250 ms', delayed(250), {}, task(250)],
-    ['18 days and 1 ms', delayed(18 * day + 1), {}, task(18 * day + 1, 18 * day)],
     ['a default', {}, { defaultMs: 5_000 }, task(5_000)],
     [
       'a due time in the past',
       { 'ptk-deliver-at': '2025-12-31T23:59:59Z' },
       {},
-      task(-1_000, -1_000, 'at 2025-12-31T23:59:59Z'),
+      task(-1_000, 'at 2025-12-31T23:59:59Z'),
     ],
   ])('a ledger entry always gets a task: %s', (_, attributes, given, plan) => {
     expect(
@@ -77,20 +72,20 @@ describe('planDelay', () => {
     ).toEqual(plan);
   });
 
-  test('without a publish time, a task is always planned and hops count from receipt', () => {
+  test('without a publish time, a task is always planned', () => {
     const plan = (text: string, isLedgered = false) =>
       planDelay(
         { attributes: { 'ptk-deliver-at': text }, publishTimeMs: undefined },
         publishTimeMs,
         { ...rules, isLedgered },
       );
-    expect(plan('2026-01-01T00:00:00Z')).toEqual(task(0, 0, 'at 2026-01-01T00:00:00Z'));
-    expect(plan('2026-01-01T00:00:00.100Z')).toEqual(task(100, 100, 'at 2026-01-01T00:00:00.100Z'));
+    expect(plan('2026-01-01T00:00:00Z')).toEqual(task(0, 'at 2026-01-01T00:00:00Z'));
+    expect(plan('2026-01-01T00:00:00.100Z')).toEqual(task(100, 'at 2026-01-01T00:00:00.100Z'));
     expect(plan('2027-01-01T00:00:00Z')).toEqual(
-      task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'),
+      task(365 * day, 'at 2027-01-01T00:00:00Z'),
     );
     expect(plan('2027-01-01T00:00:00Z', true)).toEqual(
-      task(365 * day, 18 * day, 'at 2027-01-01T00:00:00Z'),
+      task(365 * day, 'at 2027-01-01T00:00:00Z'),
     );
   });
 

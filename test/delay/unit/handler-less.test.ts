@@ -117,7 +117,7 @@ describe('a handlerless task', () => {
 
 describe('without a release service', () => {
   test('the ledger is unused, and a message with a delay id is dead-lettered', async () => {
-    const { tasks, delay, delays } = setUpDelay({ handlerless: true, ledgerAll: true });
+    const { tasks, delay, delays } = setUpDelay({ handlerless: true });
     const attributes = { 'ptk-key': 'k', 'ptk-delay-ms': '5000' };
     expect(
       await delay(
@@ -127,7 +127,7 @@ describe('without a release service', () => {
     ).toEqual({
       kind: 'deadLetter',
       reason: 'malformed',
-      detail: 'ptk-delay-id is set, but no ledger is configured',
+      detail: 'ptk-delay-id is set, but a handler-less task cannot be changed',
     });
     expect(tasks.size).toBe(0);
     await delay(testMessage({ attributes }), context);

@@ -75,7 +75,7 @@ describe('a delayed message', () => {
     testMessage({ attributes: { ...attributes, 'ptk-delay-ms': '5000', ...id } });
 
   test.each<[string, Record<string, string>, object]>([
-    ['without the ledger', {}, {}],
+    ['without an id', {}, {}],
     ['with the ledger', { 'ptk-delay-id': 'order 7' }, {}],
     ['in handlerless mode', {}, { handlerless: true }],
   ])('%s may have 96 user attributes, and is dead-lettered with 97', async (_, id, parts) => {

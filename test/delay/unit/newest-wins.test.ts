@@ -4,7 +4,8 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { createDelay } from '../../../src/shared/delay/on-message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { policyAttributes } from '../../support/data/given-up-messages.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { delayOf, unentered } from '../../support/setups/tasks-without-entry.ts';
 
 const context = { signal: new AbortController().signal };
 const hour = 3_600_000;
@@ -91,7 +92,7 @@ test('a message scheduled without the ledger is published once if redelivered or
     const { delay, parts, tasks, task, release, topics, system } = setUpDelay();
     const message = (text: string) =>
       testMessage({ data: text, attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
-    await createDelay({ ...parts, ...unentered })(message('pay 1000'), context);
+    await delayOf({ ...parts, ...unentered })(message('pay 1000'), context);
     expect(await delay(message(data), context)).toEqual({ kind: 'ack', reason: 'scheduled' });
     await system.time.advance(60_000);
     while (tasks.size > 0) await release(task(0));
@@ -102,7 +103,7 @@ test('a message scheduled without the ledger is published once if redelivered or
 test('a message released without the ledger is not published again when redelivered', async () => {
   const { delay, parts, tasks, task, release, topics, system } = setUpDelay();
   const message = testMessage({ attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
-  await createDelay({ ...parts, ...unentered })(message, context);
+  await delayOf({ ...parts, ...unentered })(message, context);
   await system.time.advance(60_000);
   await release(task(0));
   expect(await delay(message, context)).toEqual({ kind: 'ack', reason: 'scheduled' });
@@ -114,7 +115,7 @@ test('a message with an entry is published once if redelivered with the ledger d
   const { delay, parts, tasks, task, release, topics } = setUpDelay();
   const message = testMessage({ attributes: { 'ptk-key': 'invoice 17', 'ptk-delay-ms': '60000' } });
   await delay(message, context);
-  expect(await createDelay({ ...parts, ...unentered })(message, context)).toEqual({
+  expect(await delayOf({ ...parts, ...unentered })(message, context)).toEqual({
     kind: 'ack',
     reason: 'scheduled',
   });
@@ -129,7 +130,7 @@ test('moving a message to the ledger succeeds without permission to delete its o
     remove: () => Promise.reject(new ToolkitError('SERVICE_UNAVAILABLE', 'PERMISSION_DENIED')),
   };
   const message = testMessage({ attributes: { 'ptk-delay-ms': '60000' } });
-  await createDelay({ ...parts, ...unentered })(message, context);
+  await delayOf({ ...parts, ...unentered })(message, context);
   expect(await createDelay({ ...parts, scheduler })(message, context)).toEqual({
     kind: 'ack',
     reason: 'scheduled',

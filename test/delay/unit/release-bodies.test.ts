@@ -7,7 +7,8 @@ import {
   type RecordingPublisher,
   recordingPublisher,
 } from '../../support/fakes/recording-publisher.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 import { gate } from '../../support/time/manual-system.ts';
 
 const context = { signal: new AbortController().signal };
@@ -293,7 +294,7 @@ describe('a large message', () => {
   ])(
     'with %i bytes of data is %s, since added attributes count towards 10 MB',
     async (bytes, reason) => {
-      const { delay, task, release, topics } = setUpDelay(unentered);
+      const { delay, task, release, topics } = setUpDelay();
       expect(
         await delay(testMessage({ data: Buffer.alloc(bytes), attributes: delayed }), context),
       ).toMatchObject({ reason });

@@ -2,7 +2,8 @@ import { describe, expect, test } from 'vitest';
 import type { OutgoingMessage } from '../../../src/entry/index.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 import { gate } from '../../support/time/manual-system.ts';
 
 const context = { signal: new AbortController().signal };

@@ -173,13 +173,16 @@ describe('a sequence number that is scheduled again', () => {
     },
   );
 
-  test('for another topic gets a tombstone on the first topic', async () => {
+  test('for another topic is refused, and the first topic keeps its message', async () => {
     const world = setUpDelay({}, {}, { targets: ['other'] });
     await world.delays.schedule({ ...draft, attributes: numbered(5) }, inFive);
-    await world.delays.schedule({ ...draft, attributes: numbered(5), target: 'other' }, inFive);
+    await expect(
+      world.delays.schedule({ ...draft, attributes: numbered(5), target: 'other' }, inFive),
+    ).rejects.toMatchObject({ code: 'KEY_CONFLICT' });
+    await world.release(world.task(0));
     expect(
       world.topics.map(([topic, { attributes }]) => [topic, attributes['ptk-tombstone']]),
-    ).toEqual([['final', 'replaced']]);
+    ).toEqual([['final', undefined]]);
   });
 });
 

@@ -17,27 +17,27 @@ function setUp() {
   const delays = createDelaysWithin({
     ...parts,
     storeTimeoutMs: 1_000,
-    transactions: sqlDelayTransactions,
-    release: { service: 'release' },
+    delayTransactions: sqlDelayTransactions,
+    streams: { setWithin: expect.unreachable as never },
   });
   const write = () =>
     db.transaction(async (transaction) => {
       const [found = expect.unreachable()] = await delays.look(transaction, [request.id]);
-      return delays.write(transaction, [{ found, request }], false);
+      return delays.write(transaction, [{ found, request }]);
     });
   return { db, write };
 }
 
-test('write resolves once the entry and its mark are in the transaction', async () => {
+test('write resolves once the entry is in the transaction', async () => {
   const { db, write } = setUp();
-  const [{ record, markId } = expect.unreachable()] = await write();
-  expect([db.rows('delay/'), db.rows('mark/')]).toEqual([[record], [markId]]);
+  const [{ record } = expect.unreachable()] = await write();
+  expect(db.rows('')).toEqual([record]);
 });
 
 test('an asynchronous write that fails rolls the transaction back', async () => {
   const { db, write } = setUp();
   db.hooks.before = (statement) =>
-    statement.startsWith('mark/') && Promise.reject(new Error('refused'));
+    statement.startsWith('delay/') && Promise.reject(new Error('refused'));
   await expect(write()).rejects.toThrow('refused');
   expect(db.rows('')).toEqual([]);
 });

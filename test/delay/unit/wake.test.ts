@@ -112,12 +112,13 @@ test('the wait after a commit ends after 5 s, whatever progress the publishing m
       afterCommit: (_: unknown, work: typeof afterCommit) => (afterCommit = work),
     }),
   };
-  const context = { system, log: silentLog, ownWrites: createOwnWrites(), store };
+  const context = { system, log: silentLog, ownWrites: createOwnWrites(system.clock), store };
   createCommitPublisher(context as never, {
     finish: () => new Promise(() => {}),
     mayLoseCpu: () => 'possible',
     check: async () => {},
     ownRelay: () => undefined,
+    createTasks: async () => {},
   }).written({});
   const ended = vi.fn();
   void afterCommit().then(ended);

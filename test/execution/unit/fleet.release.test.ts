@@ -98,6 +98,7 @@ describe.each(kinds)('a stored %s', (kind) => {
       return { first, steady };
     };
     const [one, many] = [await costsOf(1), await costsOf(36)];
+    console.log('FIG', kind, JSON.stringify({ one, many }));
     expect(many.first).toBeLessThanOrEqual(2 * one.first);
     expect(many.steady).toBeLessThanOrEqual(2 * one.steady);
   });
@@ -165,19 +166,7 @@ test('workers that start together write the roster only until it is full', async
   expect(roster.get('rev')).toBe(5);
 });
 
-test('a worker on standby creates the task of its own transaction at once', async () => {
-  const { workers, owner, settled, advance } = await fleet(3);
-  const { ptk, firestore } = workers[0] ?? owner;
-  await settled(
-    firestore.runTransaction((transaction) =>
-      ptk.publish('orders', { key: 'k', text: 'a', delayMs }, { transaction }),
-    ),
-  );
-  await advance(onTimeMs);
-  expect((await settled(firestore.collection('ptk-retries').get())).docs).toHaveLength(1);
-});
-
-test('the task of a dead publisher is created within seconds if the owner is dead too', async () => {
+test('the delayed message of a dead publisher is released within seconds if the owner is dead too', async () => {
   const { start, owner, settled, advance, keys } = await fleet(3);
   await advance(idleMs);
   const publisher = start({ queues: [], relay: false });

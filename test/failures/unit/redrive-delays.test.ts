@@ -5,7 +5,8 @@ import type { Message } from '../../../src/shared/core/message.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';
 import { memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { givenUp } from '../../support/data/given-up-messages.ts';
-import { setUpDelay, unentered } from '../../support/setups/memory-delay-layer.ts';
+import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
+import { unentered } from '../../support/setups/tasks-without-entry.ts';
 import { redriving } from '../support/memory-redriving.ts';
 
 const hour = 3_600_000;

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
+import { firestoreWaitingEntries } from '../../../src/shared/backends/firestore/delays.ts';
 import { firestoreStreamStore } from '../../../src/shared/backends/firestore/streams.ts';
-import { firestoreDelayTransactions } from '../../../src/shared/backends/firestore/task-marks.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { System } from '../../../src/shared/core/ports.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
@@ -67,10 +67,10 @@ describe.each([
     expect(await relay(machine(byMs))()).toMatchObject({ published: 1 });
   });
 
-  test('uses the store’s clock for missing-task markers after the first read', async () => {
+  test('uses the store’s clock for delayed messages after the first read', async () => {
     const { db } = setUp();
-    const transactions = firestoreDelayTransactions(db, off(byMs).clock);
-    await transactions.marks(transactions.nowMs(), 1);
-    expect(transactions.nowMs()).toBe(manual.clock.nowMs());
+    const waiting = firestoreWaitingEntries(db, off(byMs).clock);
+    await waiting.list({ state: 'pending', limit: 1 }, true);
+    expect(waiting.nowMs()).toBe(manual.clock.nowMs());
   });
 });

@@ -25,7 +25,7 @@ test.each([-1, 1])(
     const commit = (key: string) =>
       store.transaction((transaction) => createOutbox(parts).add(transaction, draft(key)));
     await commit('own');
-    const own = createOwnWrites();
+    const own = createOwnWrites(system.clock);
     for (const { entry } of await store.streams.pending('s', 1))
       for (const epoch of [entry.epoch, entry.epoch + offset])
         own.addNumbered('s', [{ ...entry, epoch }]);
@@ -49,7 +49,7 @@ test("a transaction's flush leaves later entries alone if another relay has publ
   const { store, publisher } = open();
   const { streams, relayLeases } = store;
   const parts = { system, log: silentLog, streams, leases: asRelayLeases(relayLeases), publisher };
-  const writes = createOwnWrites();
+  const writes = createOwnWrites(system.clock);
   const recorded = createOutbox({ ...parts, streams: writes.recording(store).streams });
   const own = await store.transaction(async (transaction) => {
     await recorded.add(transaction, draft('own'));

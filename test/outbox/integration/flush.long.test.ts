@@ -13,7 +13,6 @@ import { silentLog } from '../../../src/testing/doubles.ts';
 import {
   databaseOptions,
   numberings,
-  onFirestore,
 } from '../../support/databases/database-under-test.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
@@ -32,6 +31,7 @@ const denied = () =>
   );
 const down = () => new ToolkitError('SERVICE_UNAVAILABLE', 'down');
 const later = { delayMs: 3_600_000, text: 'later' };
+const due = { deliverAt: new Date('2020-01-01'), text: 'due' };
 
 /**
  * Creates a database, and factories for processes that use it. The processes run no background
@@ -83,7 +83,7 @@ function setUp() {
         db.transaction((transaction) => runtime.publish(topic, messages, transaction)),
     };
   };
-  const fieldsIn = (name: 'outbox' | 'relays' | 'untasked') => storedIn(project, name).records();
+  const fieldsIn = (name: 'outbox' | 'relays' | 'delays') => storedIn(project, name).records();
   const shop = (overrides?: Overrides) =>
     start('connect', { queues: [queue], release: { service: 'shop' }, ...overrides });
   return { db, queue, start, shop, fieldsIn };
@@ -97,17 +97,17 @@ const relaying = <R extends { readonly config: object }>(runtime: R): R =>
   Object.assign(runtime.config, { relays: true }) && runtime;
 
 describe('flush', () => {
-  test('is not called by close with relay: false', async () => {
-    const { runtime, commit, keys } = setUp().shop();
-    await commit('orders', { key: 'a', text: 'a' });
+  test('at a close with relay: false creates tasks, and leaves the outbox to others', async () => {
+    const { runtime, commit, keys, cloudTasks } = setUp().shop();
+    await commit('orders', { key: 'a', text: 'a' }, { key: 'b', ...later });
     await runtime.close();
-    expect(keys()).toEqual([]);
+    expect([keys(), cloudTasks.created]).toEqual([[], [{ service: 'shop' }]]);
   });
 
   test.each(['flush', 'close'] as const)(
     '%s finishes what this process committed, and nothing of another process',
     async (call) => {
-      const { shop, fieldsIn } = setUp();
+      const { shop } = setUp();
       const [own, other] = [shop(), shop()];
       await other.commit(
         'orders',
@@ -123,7 +123,6 @@ describe('flush', () => {
       );
       await (call === 'close' ? relaying(own.runtime).close() : own.runtime.flush());
       expect([own.keys(), own.cloudTasks.created]).toEqual([['a', 'b'], [{ service: 'shop' }]]);
-      expect(await fieldsIn('untasked')).toHaveLength(1);
     },
   );
 
@@ -174,7 +173,7 @@ describe('flush', () => {
   });
 
   test('tracks writes by topic once the process has written to more than 10,000 streams', async () => {
-    const own = createOwnWrites();
+    const own = createOwnWrites(patientSystem.clock);
     const { streams } = own.recording({ streams: { async appendWithin() {} } } as never);
     const entry = { topic: 'orders', epoch: 1, seq: 1 } as Entry;
     const write = (stream: number) =>
@@ -193,61 +192,49 @@ describe('flush', () => {
   });
 });
 
-describe('a task that its publisher did not create', () => {
-  test('is created by a pass of the relay, which needs no queue, and calls the publisher’s release', async () => {
-    const { shop, start, fieldsIn } = setUp();
-    await shop().commit('orders', { key: 'a', ...later });
-    const { runtime, cloudTasks } = start('relay');
-    expect(await (await runtime.relayOnce())()).toMatchObject({ tasks: { created: 1, failed: 0 } });
-    expect([cloudTasks.created, await fieldsIn('untasked')]).toEqual([[{ service: 'shop' }], []]);
+describe('a delayed message whose publisher did not create its task', () => {
+  test('is released once due by a pass of the relay, which needs no queue', async () => {
+    const { shop, start } = setUp();
+    await shop().commit('orders', { key: 'a', ...due }, { key: 'b', ...later });
+    const { runtime, cloudTasks, keys } = start('relay');
+    expect(await (await runtime.relayOnce())()).toMatchObject({ published: 1, failed: 0 });
+    expect([keys(), cloudTasks.created]).toEqual([['a'], []]);
   });
 
-  test('is created by a running relay', async () => {
+  test('is released by a running relay', async () => {
     const { shop, start } = setUp();
-    await shop().commit('orders', { key: 'a', ...later });
-    const { runtime, cloudTasks } = start('relay');
+    await shop().commit('orders', { key: 'a', ...due });
+    const { runtime, keys } = start('relay');
     const running = await runtime.runBackground();
     onTestFinished(async () => void (await running.stop()));
-    await expect.poll(() => cloudTasks.created).toEqual([{ service: 'shop' }]);
+    await expect.poll(keys).toEqual(['a']);
   });
 
-  test('is created by the schedule of the delay function', async () => {
+  test('is released by the schedule of the delay function', async () => {
     const { shop, start, queue } = setUp();
-    await shop().commit('orders', { key: 'a', ...later });
-    const { commands } = await delayService(
-      start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' }).runtime,
-    );
-    expect(await commands?.['/relay']?.()).toEqual({ tasks: { created: 1, failed: 0 } });
+    await shop().commit('orders', { key: 'a', ...due });
+    const { runtime, keys } = start('delay', {}, { TASK_QUEUES: queue, FINAL_TOPIC: 'final' });
+    const { commands } = await delayService(runtime);
+    expect([await commands?.['/relay']?.(), keys()]).toEqual([{ published: 1, failed: 0 }, ['a']]);
   });
-
-  // Firestore only: the toolkit can recognize an emulated Firestore, but not a test Postgres.
-  if (onFirestore)
-    test('is not created on Google Cloud from an emulator’s data', async () => {
-      const { shop, start } = setUp();
-      await shop().commit('orders', { key: 'a', ...later });
-      const { runtime, cloudTasks } = start(
-        'relay',
-        {},
-        { FIRESTORE_EMULATOR_HOST: '127.0.0.1:9' },
-      );
-      expect([await runtime.createMissingTasks(), cloudTasks.created]).toEqual([
-        { created: 0, failed: 1 },
-        [],
-      ]);
-    });
 });
 
 describe('a process of another service', () => {
-  test('without access to a queue leaves the missing-task markers unchanged, and warns once', async () => {
+  test('without access to a topic tries one delayed message, warns once, and leaves all to others', async () => {
     const { shop, start, fieldsIn } = setUp();
-    await shop().commit('orders', { key: 'a', ...later }, { key: 'b', ...later });
-    const before = await fieldsIn('untasked');
-    const { runtime, cloudTasks, log } = start('relay');
-    cloudTasks.refusal = denied();
-    await runtime.createMissingTasks();
-    await runtime.createMissingTasks();
-    expect(await fieldsIn('untasked')).toEqual(before);
+    await shop().commit('orders', { key: 'a', ...due }, { key: 'b', ...due });
+    const { runtime, publisher, log } = start('relay');
+    publisher.refusal = vi.fn(denied);
+    await runtime.releaseDue();
+    const afterFirst = await fieldsIn('delays');
+    await runtime.releaseDue();
+    expect(await fieldsIn('delays')).toEqual(afterFirst);
+    expect(publisher.refusal).toHaveBeenCalledOnce();
     expect(log.warn).toHaveBeenCalledOnce();
+    const allowed = start('relay');
+    await expect
+      .poll(() => allowed.runtime.releaseDue().then(allowed.keys))
+      .toEqual(['a', 'b']);
   });
 
   test('without access to a topic skips that topic’s entries, warns once, and relays the rest', async () => {

@@ -6,7 +6,6 @@ import { createOutbox } from '../../../src/low-level/outbox.ts';
 import type { Outgoing, Published } from '../../../src/runtime/context/message.ts';
 import { firestoreStreamStore } from '../../../src/shared/backends/firestore/streams.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
-import { storedIn } from '../../support/databases/stored-rows.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { failCounterReads, failStatements } from '../../support/fakes/store-faults.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
@@ -93,7 +92,7 @@ describe('a delayed message of a stream that is published again', () => {
     await ptk.subscribe('orders', handle);
     await publish(ptk, [traced('1'), step('close')]);
     expect(sequencesOf(await publish(ptk, [traced('2'), step('close')]))).toEqual([1, 2]);
-    await expect.poll(storedIn(ptk, 'untasked').count).toBe(0);
+    await ptk.flush();
     await time.advance(1_000);
     await until(2);
     expect(got).toEqual(['open', 'close']);

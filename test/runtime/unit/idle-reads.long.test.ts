@@ -38,6 +38,7 @@ test.each(uses)('an idle process that %s reads up to %i documents a day', async 
   await advance(3_600_000);
   idle.reads = 0;
   await advance(dayMs);
+  console.log('FIG', _, idle.reads);
   expect(idle.reads).toBeLessThanOrEqual(reads);
   expect(idle.reads).toBeGreaterThan(reads * 0.95);
 });

@@ -112,7 +112,7 @@ describe('readSettings', () => {
     ['FIFO_ON_NEW_EPOCH', 'ignore', 'block, follow'],
     ['FIFO_ON_GAP', 'tombstone', 'report, skip'],
     ['REDIS_CLUSTER', 'auto', 'on, off'],
-    ['DELAY_LEDGER', 'none', 'ids, all'],
+    ['DELAY_LEDGER', 'none', 'all'],
     ['DELAY_MODE', 'handlerless', 'handler, handler-less'],
     ['LOG_LEVEL', 'trace', 'debug, info, warn, error'],
   ])('%s=%s is rejected, and the error lists the valid values', (name, value, allowed) => {
@@ -268,6 +268,10 @@ describe('readSettings', () => {
     expect(refusal('delay', { ...delay, ...account, RELEASE_URL: url })).toContain(
       `RELEASE_URL is "${url}", which has an invalid format.`,
     );
+  });
+
+  test('DELAY_LEDGER=ids is rejected with the reason and the fix', () => {
+    expect(refusal('delay', { DELAY_LEDGER: 'ids' })).toMatch(/is lost with its task; remove DELAY_LEDGER$/);
   });
 
   test('DELAY_MODE=handler-less requires RELEASE_ACCOUNT, and rejects DELAY_LEDGER=all', () => {

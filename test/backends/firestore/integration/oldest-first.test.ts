@@ -1,7 +1,6 @@
 import type { Firestore } from '@google-cloud/firestore';
 import { describe, expect, test } from 'vitest';
 import { firestoreFifoStore } from '../../../../src/shared/backends/firestore/fifo.ts';
-import { firestoreDelayTransactions } from '../../../../src/shared/backends/firestore/task-marks.ts';
 import { parkedFor } from '../../../../src/shared/fifo/store.ts';
 import { testMessage } from '../../../../src/testing/doubles.ts';
 import { collected } from '../../../support/data/collected.ts';
@@ -22,15 +21,6 @@ type Open = (
   due(untilMs: number): Promise<string[]>;
 };
 
-const marks: Open = (db, clock) => {
-  const store = firestoreDelayTransactions(db, clock);
-  return {
-    add: (id, dueAtMs) =>
-      db.doc(`ptk-untasked/${id}`).set({ v: 1, entry: id, dueAt: new Date(dueAtMs), attempts: 0 }),
-    due: async (untilMs) => (await store.marks(untilMs, 10)).map(({ id }) => id),
-  };
-};
-
 const parked: Open = (db, clock) => {
   const [store, other] = [firestoreFifoStore(db, clock), firestoreFifoStore(db, clock)];
   return {
@@ -46,10 +36,10 @@ const parked: Open = (db, clock) => {
   };
 };
 
-describe.each(Object.entries({ marks, parked }))('scans of %s', (_, open) => {
+describe('scans of parked messages', () => {
   const begin = () => {
     const time = { atMs: Date.now(), nowMs: () => time.atMs };
-    return { time, ...open(databases.open().client(), time) };
+    return { time, ...parked(databases.open().client(), time) };
   };
 
   test.each([10 * minuteMs, -1])(

@@ -5,6 +5,7 @@ import { firestoreStore } from '../../../../src/shared/backends/firestore/store.
 import type { Store } from '../../../../src/shared/backends/store/store.ts';
 import { firestoreClient } from '../../../support/clients/targets.ts';
 import { firestoreDatabases } from '../../../support/databases/firestore-databases.ts';
+import { marksInFirestore } from '../../../support/databases/old-marks.ts';
 import { type Broken, findsBrokenStores } from '../../../support/fakes/broken-stores.ts';
 import { patientSystem as system } from '../../../support/time/patient-system.ts';
 import {
@@ -23,6 +24,7 @@ function open(db: Firestore = databases.open().client()): UnderTest {
   return {
     store: firestoreStore(db, system.clock, 'x-'),
     write: (transaction, id) => transaction.set(effect(id), {}),
+    plantMark: marksInFirestore(db, 'x-'),
     isWritten: async (id) => (await effect(id).get()).exists,
   };
 }
@@ -90,13 +92,12 @@ const broken: Broken<UnderTest>[] = [
     })),
   ],
   [
-    'an uncommitted ledger entry passes for a committed one',
-    'a transaction sees the ledger entry that it has written, as uncommitted',
-    breaking(({ delayTransactions: ledger }) => ({
+    'a transaction reads only committed ledger entries',
+    'a transaction sees the ledger entry that it has written',
+    breaking(({ delayTransactions, delays }) => ({
       delayTransactions: {
-        ...ledger,
-        lookWithin: async (...call) =>
-          (await ledger.lookWithin(...call)).map(({ nowMs, stored }) => ({ nowMs, stored })),
+        ...delayTransactions,
+        lookWithin: (_, keys) => Promise.all(keys.map(delays.look)),
       },
     })),
   ],

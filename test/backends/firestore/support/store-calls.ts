@@ -168,6 +168,8 @@ const inspections: Arguments<Queries> = {
   message: ['ptk-outbox/e0'],
 };
 
+const pendingDelays = { state: 'pending', limit } as const;
+
 /** The calls that change nothing. */
 export const reads = (store: Store<Transaction>): Calls => ({
   ...merged(recordStoresOf(store).map(([path, port]) => callsOf(path, port, { get: ['r0'] }))),
@@ -205,8 +207,10 @@ export const reads = (store: Store<Transaction>): Calls => ({
     look: [hash('call-0')],
     inState: ['pending', limit],
     count: ['pending'],
+    waitingWithKey: ['k0'],
   }),
-  ...callsOf('delayTransactions', store.delayTransactions, { nowMs: [], marks: [nowMs, limit] }),
+  ...callsOf('waitingDelays', store.waitingDelays, { nowMs: [], list: [pendingDelays, true] }),
+  ...callsOf('taskMarks', store.taskMarks, { due: [nowMs, limit] }),
   ...callsOf('services', store.services, { list: [limit] }),
   ...callsOf('deadLetters', store.deadLetters, {
     page: [{ state: 'dead' }, limit],
@@ -242,7 +246,7 @@ export const watches = (store: Store<Transaction>): Calls => ({
   'cursors.watchParked': firstReport((...on) => store.cursors.watchParked(consumer, ...on)),
   'streams.watch': firstReport((...on) => store.streams.watch(0, ...on)),
   'streams.watchCounters': firstReport((...on) => store.streams.watchCounters?.(0, ...on)),
-  'delayTransactions.watch': firstReport((...on) => store.delayTransactions.watch(0, ...on)),
+  'waitingDelays.watch': firstReport((...on) => store.waitingDelays.watch(pendingDelays, ...on)),
   'deadLetters.watch': firstReport((...on) => store.deadLetters.watch(owner, ...on)),
   'retries.watch': firstReport((...on) => store.retries.watch(owner, ...on)),
   watchRelayLease: firstReport((...on) => store.watchRelayLease('r0', ...on)),
@@ -292,10 +296,7 @@ export const writes = (store: Store<Transaction>): Calls => ({
     claimUnordered: [[pending], nowMs],
     note: [pending, { state: 'dead' }],
   }),
-  ...callsOf('delayTransactions', store.delayTransactions, {
-    claim: [{ id: 'm0', entryKey: '', attempts: 0 }, nowMs],
-    unmark: ['m0'],
-  }),
+  ...callsOf('taskMarks', store.taskMarks, { remove: ['m0'] }),
   ...callsOf('retries', store.retries, { remove: ['r0', version] }),
   ...callsOf('scans.outbox', store.scans.outbox, { replace: ['e0', entry, version, 1] }),
   ...callsOf('scans.parked', store.scans.parked, { replace: ['empty', parked, version, 1] }),
@@ -327,9 +328,8 @@ export function transactions(store: Store<Transaction>): Calls {
     'streams.setWithin': within((own) => streams.setWithin(own, '~new', entry)),
     'streams.unload': () => streams.unload?.('compact-0', 0),
     'delayTransactions.lookWithin': within((own) => delays.lookWithin(own, delayKeys)),
-    'delayTransactions.setWithin': within((own) =>
-      delays.setWithin(own, record as never, 'new', nowMs),
-    ),
+    'delayTransactions.waitingWithKey': within((own) => delays.waitingWithKey(own, 'k0')),
+    'delayTransactions.setWithin': within((own) => delays.setWithin(own, record as never)),
     'batchTransactions.transact': () =>
       store.batchTransactions.transact(dedupKeys, async () => undefined, 1),
     'cursorTransactions.transact': () =>

@@ -15,6 +15,7 @@ import { manualTime } from '../../../../src/entry/emulator.ts';
 import { type Database, postgres } from '../../../../src/entry/postgres.ts';
 import type { ContractHooks } from '../../../../src/testing/contracts/contract.ts';
 import { silentLog, underFaults, useEmulator } from '../../../../src/testing/index.ts';
+import { marksInPostgres } from '../../../support/databases/old-marks.ts';
 import { searchSize } from '../../../support/runner/seed.ts';
 import { patientSystem, stretchSystemTimeouts } from '../../../support/time/patient-system.ts';
 import { clientConnections, handledOrders } from '../../support/postgres-clients.ts';
@@ -363,6 +364,7 @@ describe('Store on PGlite', () =>
       store,
       write: (transaction, id) =>
         transaction.query(`insert into ${schema}.effects values ($1)`, [id]),
+      plantMark: marksInPostgres(db, schema),
       isWritten: async (id) =>
         (await db.query(`select from ${schema}.effects where id = $1`, [id])).rows.length === 1,
     };

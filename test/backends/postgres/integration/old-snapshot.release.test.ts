@@ -121,9 +121,9 @@ async function finishWork(schema: string) {
   const queues = [
     ['outbox', { ...entry, stream: `''` }],
     ['outbox', { ...entry, stream: `'same'` }],
-    ['task_marks', {}],
+    ['delays', { state: `'pending'` }],
+    ['delays', { state: `'releasing'` }],
     ['retries', { owner: `'${ownerIdOf({ consumer: 'orders', subscription: 'orders' })}'` }],
-    ['retries', { owner: `'${ownerIdOf({ consumer: 'ptk-release', subscription: '' })}'` }],
   ] as const;
   for (const [table, columns] of queues) {
     await insertRows(`${schema}.${table}`, 10_000, { ...columns, due_at: dueAt });

@@ -48,6 +48,8 @@ async function recordedTraffic() {
   ]);
   await ptk.settled();
   await ptk.tick();
+  // Searches the waiting messages for one with this key.
+  await ptk.delays.cancel('unknown');
   await ptk.delays.reschedule('first', { delayMs: 0 });
   await ptk.settled();
   await ptk.close();
@@ -105,7 +107,7 @@ test.each(searchSize({ usual, search: [...usual, 'were never gathered'] }))(
     for (const table of tables)
       await testPool().query(`alter table ${schema}.${table} set (autovacuum_enabled = off)`);
     // The snapshots of other tests would keep the index entries of the traffic's finished rows.
-    await testPool().query(`truncate ${schema}.outbox, ${schema}.task_marks, ${schema}.retries`);
+    await testPool().query(`truncate ${schema}.outbox, ${schema}.delays, ${schema}.retries`);
     await fill(testPool(), schema, { backlog: 0, finished: rows, isDue: true });
     if (statistics === 'are from before the backlog') await analyze();
     await fill(testPool(), schema, { backlog: rows, finished: 0, isDue: true });

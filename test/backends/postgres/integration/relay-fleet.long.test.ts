@@ -101,17 +101,19 @@ test('watchCommit reports neither an open transaction nor a rollback', async () 
   await expect.poll(() => reported).toEqual(['fast', 'slow']);
 });
 
-test("an idle relay's watches share the statement that polls for missing tasks", async () => {
+test("an idle relay's watches share the statement that polls for due delayed messages", async () => {
   const { schema } = await emptyStore();
   const [system, sent] = [manualSystem(), [] as string[]];
   const settings = { schema, listen: false, pollMs: 1_000 };
   const store = unmigratedStore(settings, recordingPool(sent), system);
-  await new Promise((resolve, reject) => store.delayTransactions.watch(0, resolve, reject));
+  await new Promise((resolve, reject) =>
+    store.waitingDelays.watch({ state: 'pending', limit: 1 }, resolve, reject),
+  );
   await system.time.advance(300);
   await new Promise((resolve, reject) => store.streams.watch(0, resolve, reject));
   await new Promise((resolve, reject) => store.watchRelayLease('key', resolve, reject));
   await store.ready();
   sent.length = 0;
   await system.time.advance(700);
-  await expect.poll(() => sent).toEqual([expect.stringMatching(/marks.*\.outbox.*\.relays/s)]);
+  await expect.poll(() => sent).toEqual([expect.stringMatching(/\.delays.*\.outbox.*\.relays/s)]);
 });

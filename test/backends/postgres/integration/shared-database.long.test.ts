@@ -38,7 +38,7 @@ test.each(['its own BEGIN', 'ptk.transaction'])(
     await expect.poll(() => got).toEqual(['now', 'later']);
     const writes = query.mock.calls
       .map((call) => statementIn(call).text)
-      .filter((text) => /INSERT INTO \S+\.(outbox|task_marks)/.test(text));
+      .filter((text) => /INSERT INTO \S+\.(outbox|delays)/.test(text));
     expect(writes.length).toBeGreaterThan(0);
     expect(writes.filter((text) => text.includes('pg_notify'))).toEqual([]);
   },

@@ -191,7 +191,7 @@ describe('the user’s own BEGIN … COMMIT', () => {
     await expect(
       ptk.publish('orders', { key: 'a', text: '' }, { transaction: { execute() {} } as never }),
     ).rejects.toThrow('fromDrizzle');
-    const stored = ['outbox', 'streams', 'delays', 'task_marks'].map(
+    const stored = ['outbox', 'streams', 'delays'].map(
       (table) => `select id from ${schema}.${table} where record is not null`,
     );
     expect(await rows(stored.join(' union '))).toEqual([]);
