@@ -6,6 +6,7 @@ import { setUpDelay } from '../../support/setups/memory-delay-layer.ts';
 const request = {
   id: 'order-7',
   dueAtMs: 60_000,
+  when: { inMs: 60_000 },
   target: 'final',
   key: 'k',
   message: { data: Buffer.from('x'), attributes: {} },

@@ -98,7 +98,6 @@ describe.each(kinds)('a stored %s', (kind) => {
       return { first, steady };
     };
     const [one, many] = [await costsOf(1), await costsOf(36)];
-    console.log('FIG', kind, JSON.stringify({ one, many }));
     expect(many.first).toBeLessThanOrEqual(2 * one.first);
     expect(many.steady).toBeLessThanOrEqual(2 * one.steady);
   });

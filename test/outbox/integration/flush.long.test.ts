@@ -45,13 +45,14 @@ function setUp() {
   const start = (program: Program, overrides: Overrides = {}, variables = {}) => {
     const publisher = recordingPublisher();
     const cloudTasks = { created: [] as ReleaseTarget[], refusal: undefined as Error | undefined };
+    const names = new Set<string>();
     const schedulerFor = (release: ReleaseTarget) => ({
       remove: vi.fn(),
       exists: vi.fn(),
       stateOf: vi.fn(),
-      async schedule() {
+      async schedule({ id }: { id: string }) {
         if (cloudTasks.refusal) throw cloudTasks.refusal;
-        cloudTasks.created.push(release);
+        if (names.size < names.add(id).size) cloudTasks.created.push(release);
       },
     });
     const log = { ...silentLog, warn: vi.fn(), error: vi.fn() };
@@ -99,7 +100,10 @@ const relaying = <R extends { readonly config: object }>(runtime: R): R =>
 describe('flush', () => {
   test('at a close with relay: false creates tasks, and leaves the outbox to others', async () => {
     const { runtime, commit, keys, cloudTasks } = setUp().shop();
-    await commit('orders', { key: 'a', text: 'a' }, { key: 'b', ...later });
+    cloudTasks.refusal = down();
+    await runtime.publish('orders', [{ key: 'b', ...later }], undefined);
+    await commit('orders', { key: 'a', text: 'a' });
+    cloudTasks.refusal = undefined;
     await runtime.close();
     expect([keys(), cloudTasks.created]).toEqual([[], [{ service: 'shop' }]]);
   });
@@ -161,8 +165,8 @@ describe('flush', () => {
 
   test('rejects if a task cannot be created; close warns instead', async () => {
     const { runtime, commit, cloudTasks, log } = setUp().shop();
-    await commit('orders', { key: 'a', ...later });
     cloudTasks.refusal = down();
+    await commit('orders', { key: 'a', ...later });
     await expect(runtime.flush()).rejects.toThrow('down');
     await relaying(runtime).close();
     expect(log.warn).toHaveBeenCalledWith(
@@ -192,7 +196,7 @@ describe('flush', () => {
   });
 });
 
-describe('a delayed message whose publisher did not create its task', () => {
+describe('a delayed message whose task never comes', () => {
   test('is released once due by a pass of the relay, which needs no queue', async () => {
     const { shop, start } = setUp();
     await shop().commit('orders', { key: 'a', ...due }, { key: 'b', ...later });

@@ -122,14 +122,17 @@ describe('a fleet', () => {
           ptk.publish('other', { ...later, key: `k${keys++}` }, { transaction }),
         ),
       );
-    const requestsOf = async (size: number) => {
+    const requestsIn = async (size: number, work: typeof cause) => {
       const one = await fleet(size);
       const [first, ...others] = one.workers.map(({ ptk }) => ptk) as [Toolkit, ...Toolkit[]];
       // A warm-up, during which the workers settle which of them does this background work.
       for (const ptk of [first, ...others.slice(0, 3)]) await cause(one, ptk);
-      const { calls } = await costOf(one.workers, () => cause(one, first));
+      const { calls } = await costOf(one.workers, () => work(one, first));
       return calls.filter((what) => what.includes('ptk-delays')).length;
     };
+    /** Without the polls of the same minute. */
+    const requestsOf = async (size: number) =>
+      (await requestsIn(size, cause)) - (await requestsIn(size, ({ run }) => run(Promise.resolve())));
     const few = await requestsOf(1);
     expect(few).toBeGreaterThan(0);
     expect(await requestsOf(20)).toBeLessThanOrEqual(few);
