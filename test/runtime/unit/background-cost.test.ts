@@ -122,20 +122,18 @@ describe('a fleet', () => {
           ptk.publish('other', { ...later, key: `k${keys++}` }, { transaction }),
         ),
       );
-    const requestsIn = async (size: number, work: typeof cause) => {
-      const one = await fleet(size);
-      const [first, ...others] = one.workers.map(({ ptk }) => ptk) as [Toolkit, ...Toolkit[]];
-      // A warm-up, during which the workers settle which of them does this background work.
-      for (const ptk of [first, ...others.slice(0, 3)]) await cause(one, ptk);
-      const { calls } = await costOf(one.workers, () => work(one, first));
-      return calls.filter((what) => what.includes('ptk-delays')).length;
-    };
-    /** Without the polls of the same minute. */
-    const requestsOf = async (size: number) =>
-      (await requestsIn(size, cause)) - (await requestsIn(size, ({ run }) => run(Promise.resolve())));
-    const few = await requestsOf(1);
-    expect(few).toBeGreaterThan(0);
-    expect(await requestsOf(20)).toBeLessThanOrEqual(few);
+    const one = await fleet(20);
+    const [first, ...others] = one.workers as [Worker, ...Worker[]];
+    // A warm-up, during which the workers settle which of them does this background work.
+    for (const { ptk } of [first, ...others.slice(0, 3)]) await cause(one, ptk);
+    let own: string[] = [];
+    const { calls } = await costOf(others, async () => {
+      own = (await costOf([first], () => cause(one, first.ptk))).calls;
+    });
+    const toLedger = (what: string) => what.includes('ptk-delays');
+    expect(calls.filter(toLedger)).toEqual([]);
+    // The commit, the read before the task is created, and two checks of a writer on standby.
+    expect(own.filter(toLedger)).toHaveLength(6);
   });
 
   test('a silent listener delays a retry by only seconds after a recent retry', async () => {

@@ -21,7 +21,7 @@ const parkBehindDelay = async (ptk: Toolkit, count: number) => {
 };
 
 const uses: [string, number, (ptk: Toolkit) => Promise<unknown>][] = [
-  ['only publishes', 315, (ptk) => ptk.publish('orders-0', { text: 'a', stream: 's' })],
+  ['only publishes', 290, (ptk) => ptk.publish('orders-0', { text: 'a', stream: 's' })],
   ['has one subscription', 390, (ptk) => subscribe(ptk, 1)],
   ['has one subscription and a delayed message', 390, subscribeAndDelay],
   ['has 10 subscriptions', 390, (ptk) => subscribe(ptk, 10)],
@@ -38,7 +38,6 @@ test.each(uses)('an idle process that %s reads up to %i documents a day', async 
   await advance(3_600_000);
   idle.reads = 0;
   await advance(dayMs);
-  console.log('FIG', _, idle.reads);
   expect(idle.reads).toBeLessThanOrEqual(reads);
   expect(idle.reads).toBeGreaterThan(reads * 0.95);
 });
