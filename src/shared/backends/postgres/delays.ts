@@ -115,14 +115,23 @@ export function postgresWaitingEntries(server: Server, { delays }: Tables): Wait
     watch(range, onNext, onError, mayLag) {
       const windowing = windows[range.state];
       let window = everything;
+      let scanned: readonly WaitingEntry[] = [];
       const readWindow = async ({ isTimed }: ReadCause) => {
         window = windowing.next(isTimed);
-        const text = await read(range, sql`t.due_at >= ${instant(window.fromMs)}`);
-        windowing.found(everything, entriesIn(range.state, text)[0]?.dueAtMs);
-        return text;
+        const { fromMs, untilMs } = window;
+        const bounds = sql`t.due_at BETWEEN ${instant(fromMs)} AND ${instant(untilMs)}`;
+        const found = entriesIn(range.state, await read(range, bounds));
+        if (window === everything) scanned = found;
+        // What lies beyond a window is reported as the last scan has found it.
+        const later = scanned.filter(
+          ({ key, dueAtMs }) => dueAtMs > untilMs && !found.some((entry) => entry.key === key),
+        );
+        const entries = [...found, ...later].slice(0, range.limit);
+        windowing.found(everything, entries[0]?.dueAtMs);
+        return JSON.stringify(entries);
       };
       const followUpMs = () => (window === everything ? undefined : windowing.scanInMs());
-      const report = (text: string) => onNext(entriesIn(range.state, text));
+      const report = (text: string) => onNext(JSON.parse(text));
       return changes.watch(
         delays.tableName,
         readWindow,
