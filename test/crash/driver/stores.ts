@@ -44,8 +44,7 @@ async function postgresAccess(world: World, id: string, { scenario }: Case): Pro
   return {
     url,
     rows: async () => (await query(rows, [id]))[0],
-    unfinished: async () =>
-      (await query(unfinished)).map(({ text }) => text),
+    unfinished: async () => (await query(unfinished)).map(({ text }) => text),
     describe: () => describePostgres(query, id),
   };
 }

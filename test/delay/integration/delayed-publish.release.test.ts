@@ -115,7 +115,11 @@ describe.each(releases)('a delayed message that $by releases', ({ connected, con
   test('that is scheduled twice with the same id is a single schedule', async () => {
     const ptk = await connectedAnew();
     const schedule = () =>
-      ptk.delays.schedule('reports', { id: 'reports/daily', text: 'report' }, { everyMs: 86_400_000 });
+      ptk.delays.schedule(
+        'reports',
+        { id: 'reports/daily', text: 'report' },
+        { everyMs: 86_400_000 },
+      );
     expect([(await schedule()).id, (await schedule()).id]).toEqual([
       'reports/daily',
       'reports/daily',

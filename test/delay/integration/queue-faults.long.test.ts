@@ -160,9 +160,7 @@ describe.each([
     await tasks.deleteQueue({ name: queue });
     await stack.pass(minute);
     const reason = expect.stringMatching(/^Cloud Tasks: /);
-    const failures = [
-      { id: storedId, reason },
-    ];
+    const failures = [{ id: storedId, reason }];
     expect(await repair()).toEqual(
       repaired(stack, 'missing', { checked: 1, failed: 1, failure: reason, failures }),
     );

@@ -19,10 +19,7 @@ const day = 86_400_000;
 const rules: PlanRules = { defaultMs: 0, holdMs: 250, isLedgered: false };
 const delayed = (delayMs: number) => ({ 'ptk-delay-ms': String(delayMs) });
 /** The expected decision to create a task that is due `dueMs` after the publish time. */
-const task = (
-  dueMs: number,
-  instruction = `after ${dueMs}`,
-): DelayPlan => ({
+const task = (dueMs: number, instruction = `after ${dueMs}`): DelayPlan => ({
   kind: 'task',
   dueAtMs: publishTimeMs + dueMs,
   instruction,
@@ -81,12 +78,8 @@ describe('planDelay', () => {
       );
     expect(plan('2026-01-01T00:00:00Z')).toEqual(task(0, 'at 2026-01-01T00:00:00Z'));
     expect(plan('2026-01-01T00:00:00.100Z')).toEqual(task(100, 'at 2026-01-01T00:00:00.100Z'));
-    expect(plan('2027-01-01T00:00:00Z')).toEqual(
-      task(365 * day, 'at 2027-01-01T00:00:00Z'),
-    );
-    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(
-      task(365 * day, 'at 2027-01-01T00:00:00Z'),
-    );
+    expect(plan('2027-01-01T00:00:00Z')).toEqual(task(365 * day, 'at 2027-01-01T00:00:00Z'));
+    expect(plan('2027-01-01T00:00:00Z', true)).toEqual(task(365 * day, 'at 2027-01-01T00:00:00Z'));
   });
 
   test('clock skew does not affect a message with a publish time', () => {

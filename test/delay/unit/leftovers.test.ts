@@ -47,7 +47,11 @@ function leftovers(marks: Map<string, number>, tasks: Map<string, number>) {
         nowMs: now(),
         record: {
           dueAtMs: tasks.get(id),
-          message: { data: Buffer.from(JSON.stringify(taskOf(id))), attributes: '{}', payload: null },
+          message: {
+            data: Buffer.from(JSON.stringify(taskOf(id))),
+            attributes: '{}',
+            payload: null,
+          },
         },
       }),
       remove: async (id: string) => tasks.delete(id),

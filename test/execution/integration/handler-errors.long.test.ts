@@ -41,7 +41,8 @@ describe('a failure of the handler, and no dead letter, is', () => {
     ['a publish of an invalid body', (ptk) => ptk.publish('invoices', { json: Number.NaN })],
     [
       'an invalid recurrence',
-      (ptk) => ptk.delays.schedule('invoices', { id: 'i', json: {}, stream: 's' }, { everyMs: 60_000 }),
+      (ptk) =>
+        ptk.delays.schedule('invoices', { id: 'i', json: {}, stream: 's' }, { everyMs: 60_000 }),
     ],
     ['an error of the user with the code REFUSED', () => Promise.reject(coded('REFUSED'))],
     ['an error of the user with the code IN_PROGRESS', () => Promise.reject(coded('IN_PROGRESS'))],

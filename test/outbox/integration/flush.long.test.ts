@@ -10,10 +10,7 @@ import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { ReleaseTarget } from '../../../src/shared/delay/tasks.ts';
 import type { Entry } from '../../../src/shared/outbox/decide.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
-import {
-  databaseOptions,
-  numberings,
-} from '../../support/databases/database-under-test.ts';
+import { databaseOptions, numberings } from '../../support/databases/database-under-test.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { userData } from '../../support/databases/user-data.ts';
@@ -236,9 +233,7 @@ describe('a process of another service', () => {
     expect(publisher.refusal).toHaveBeenCalledOnce();
     expect(log.warn).toHaveBeenCalledOnce();
     const allowed = start('relay');
-    await expect
-      .poll(() => allowed.runtime.releaseDue().then(allowed.keys))
-      .toEqual(['a', 'b']);
+    await expect.poll(() => allowed.runtime.releaseDue().then(allowed.keys)).toEqual(['a', 'b']);
   });
 
   test('without access to a topic skips that topic’s entries, warns once, and relays the rest', async () => {

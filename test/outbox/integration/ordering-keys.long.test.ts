@@ -124,7 +124,10 @@ test('an ordering key that a delay or a stream would defeat is refused, with its
   const mixed = [ordered('4'), ordered('5', { stream: 'a' })];
   await refused(ptk.publish('orders', mixed), 'messages of different streams');
   await refused(commit(ptk, mixed), 'messages of different streams');
-  await refused(ptk.delays.schedule('orders', { ...ordered('6'), id: 'i' }, { everyMs: 60_000 }), 'recurring');
+  await refused(
+    ptk.delays.schedule('orders', { ...ordered('6'), id: 'i' }, { everyMs: 60_000 }),
+    'recurring',
+  );
   await commit(ptk, ordered('7', { stream: 'account-7' }));
   await ptk.publish('orders', ordered('8', { stream: 'account-7', delayMs: 3_600_000 }));
   await ptk.publish('orders', ordered('9', { orderingKey: '', delayMs: 3_600_000 }));

@@ -271,7 +271,9 @@ describe('readSettings', () => {
   });
 
   test('DELAY_LEDGER=ids is rejected with the reason and the fix', () => {
-    expect(refusal('delay', { ...delay, DELAY_LEDGER: 'ids' })).toMatch(/is lost with its task; remove DELAY_LEDGER$/);
+    expect(refusal('delay', { ...delay, DELAY_LEDGER: 'ids' })).toMatch(
+      /is lost with its task; remove DELAY_LEDGER$/,
+    );
   });
 
   test('DELAY_MODE=handler-less requires RELEASE_ACCOUNT, and rejects DELAY_LEDGER=all', () => {
