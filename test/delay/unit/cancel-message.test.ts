@@ -1,9 +1,7 @@
 import { expect, test, vi } from 'vitest';
-import { createDelays } from '../../../src/shared/delay/client.ts';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
 import { createDelay } from '../../../src/shared/delay/on-message.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
-import { plainCalendar } from '../../support/setups/memory-delay-layer.ts';
 import { cancellation, context, delayed, hour, ordersOf, setUp } from '../support/cancellations.ts';
 
 test.each([
