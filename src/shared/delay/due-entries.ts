@@ -86,7 +86,7 @@ export function createDueEntries(ledger: WaitingEntries, denials: Denials, clock
         // The query has compared the due time with the store's own clock.
         if (atMs <= Math.max(nowMs, entry.dueAtMs)) keys.push(entry.key);
         else hasSkipped = true;
-        // Protection: an entry of a denied topic hides no other entry.
+        // An entry of a denied topic hides no other entry.
         if (keys.length === 0 && fromMs === undefined)
           front = withSkipped(front, entry, atMs, nowMs);
       }

@@ -339,7 +339,7 @@ async function publishEntry(
       await publishPendingTombstones(parts, owed);
       end = await deadLettered(parts, task(), error, message);
     } catch (failure) {
-      // Protection: a denied process keeps no other from an entry.
+      // A denied process keeps no other from the entry.
       const leaseMs = lacksRole(failure) ? 0 : claim.backOffMs;
       await putOwn(parts, claim, (own) =>
         freed(own, { failure: releaseFailureOf(failure), leaseMs }),

@@ -1,6 +1,6 @@
 import type { HttpCall, HttpReply } from '../../../src/runtime/context/http.ts';
 import type { Scheduler, Task, TaskName } from '../../../src/shared/core/ports.ts';
-import type { ReleaseTarget } from '../../../src/shared/delay/tasks.ts';
+import { type ReleaseTarget, readTask } from '../../../src/shared/delay/tasks.ts';
 import type { Machine } from '../engine/machine.ts';
 import type { Dice } from '../engine/random.ts';
 import type { VirtualTime } from '../engine/virtual-time.ts';
@@ -14,6 +14,8 @@ export type Releaser = {
 export type QueueParts = {
   /** No task is dispatched before this instant. */
   readonly pausedUntilMs?: number;
+  /** The probability that the task of a ledger entry is purged or dropped before its dispatch. */
+  readonly loss?: number;
   readonly time: VirtualTime;
   readonly dice: Dice;
   /** The processes that can receive a task for this release service, or a task with its own URL. */
@@ -41,11 +43,12 @@ export type Queue = {
 };
 
 /**
- * Queues that dispatch each task at least once, at its scheduled time or later, and never free a
- * task's name.
+ * Queues that dispatch each task at least once, at its scheduled time or later, unless they lose
+ * it. They never free a task's name.
  */
 export function createQueue({
   pausedUntilMs = 0,
+  loss = 0,
   time,
   dice,
   releasers,
@@ -95,6 +98,8 @@ export function createQueue({
         if (names.has(name)) return task.onTaken?.();
         names.add(name);
         created.push(task);
+        const mayBeLost = loss > 0 && readTask(Buffer.from(task.body).toString()).body?.ledger;
+        if (mayBeLost && dice.strikes('lost', loss)) return;
         waiting.set(name, task);
         dispatch(
           task,

@@ -1,7 +1,8 @@
 import { textOf } from '../../../src/shared/core/errors.ts';
 import { pause } from '../../../src/shared/core/time.ts';
+import type { Stage } from '../engine/environment.ts';
 import { minute, startMs } from '../scenarios/basic/plan.ts';
-import type { World } from '../scenarios/basic/run.ts';
+import type { Program } from '../scenarios/basic/process.ts';
 import type { Host } from '../toolkit/ports.ts';
 
 const restartAfterMs = 1_000;
@@ -23,9 +24,12 @@ export async function untilStarted<T>(
 
 /**
  * Cloud Scheduler, as Terraform sets it up: each minute it posts to each path of one instance of
- * the fifo function, and ignores the answer.
+ * a function, and ignores the answer.
  */
-export function startSchedule({ time, programs, diceOf }: World): void {
+export function startSchedule(
+  { time, diceOf }: Stage,
+  programs: readonly Pick<Program, 'machine' | 'post'>[],
+): void {
   const dice = diceOf('schedule');
   const post = (path: string) => {
     const instances = programs.filter(({ machine, post }) => post && machine.isAlive());

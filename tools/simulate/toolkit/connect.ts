@@ -1,5 +1,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
+import type { Transaction } from '@google-cloud/firestore';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
+import type { Runtime } from '../../../src/runtime/runtime.ts';
 import type { ReceiverConfig } from '../../../src/runtime/transports/receive.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
 import type { Releaser } from '../fakes/cloud-tasks.ts';
@@ -36,6 +38,11 @@ function withLimits<Config extends Pick<ReceiverConfig, 'consumer'>>(
   const fifo = { ...consumer.fifo, options: { ...consumer.fifo?.options, ...limits?.fifo } };
   return { ...config, consumer: { ...consumer, dedup, fifo } };
 }
+
+const runtimes = new WeakMap<Toolkit, Runtime<Transaction>>();
+
+/** The runtime behind a connection that `openOn` has made. */
+export const runtimeOf = (toolkit: Toolkit) => runtimes.get(toolkit) as Runtime<Transaction>;
 
 /**
  * `connect` on the ports of a simulated machine. The app runs on App Engine, so its tasks need no
@@ -82,6 +89,7 @@ export function openOn(
     receive: (one, handle) => runtime.receive(withLimits(one, limitsOf?.(one.name)), handle),
   };
   const { toolkit } = toolkitOf(limited, { pubsub: unused, firestore: () => firestore });
+  runtimes.set(toolkit, runtime);
   return { runtime, toolkit };
 }
 

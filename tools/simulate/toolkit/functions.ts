@@ -71,14 +71,11 @@ export function fifoFunction(host: Host, setup: Setup, handle: Handle): Instance
   );
 }
 
-export const delayFunction = (
-  host: Host,
-  { ledgerAll }: Pick<Setup, 'ledgerAll'>,
-): Instance<PushService> =>
+export const delayFunction = (host: Host): Instance<PushService> =>
   instanceOf(
     host,
     'delay',
-    { ...environment, SUBSCRIPTION: subscriptions.delay, DELAY_LEDGER: ledgerAll ? 'all' : 'ids' },
+    { ...environment, SUBSCRIPTION: subscriptions.delay },
     host.machine.library.delayService,
   );
 

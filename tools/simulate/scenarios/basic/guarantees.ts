@@ -1,6 +1,7 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
+import { releasePromise } from '../../checks/releases.ts';
 import { lateMs } from '../../engine/machine.ts';
 import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
@@ -86,6 +87,7 @@ const cancelledIn = ({ told }: Outcome): ReadonlySet<string> =>
   );
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
+  releasePromise<Outcome>(),
   {
     row: 'No message is lost',
     check(outcome) {

@@ -1,3 +1,4 @@
+import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Act, Command, Plan, Sent } from './plan.ts';
 
@@ -103,6 +104,7 @@ export const nothingSeen = (): Seen => ({
 /** The final state of a run, after the faults have ended and all work has had time to finish. */
 export type Outcome = Seen & {
   readonly plan: Plan;
+  readonly waits: readonly Wait[];
   /**
    * What a transactional handler has written: the bills, and the sequence numbers of each stream
    * and round in the order of handling.

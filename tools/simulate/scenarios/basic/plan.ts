@@ -76,7 +76,8 @@ export type Setup = Deployment & {
   readonly transaction: boolean;
   /** Whether a transactional handler reads in its transaction before it writes. */
   readonly reads: boolean;
-  readonly ledgerAll: boolean;
+  /** Whether the app's own delayed messages get tasks. Those of the delay function always do. */
+  readonly hasQueue: boolean;
   readonly leaseMs: number;
   readonly storeTimeoutMs: number;
   /** How many messages of a stream commit together. */
@@ -143,7 +144,7 @@ export const startMs = Date.UTC(2026, 0, 1);
 export const minute = 60_000;
 const places = 3;
 
-export function planOf(seed: number): Plan {
+export function planOf(seed: number, release?: MixedRelease): Plan {
   const plan = eventsOf(seed);
   const dice = createDice(seed, 'deployment', { spared: new Set(), struck: [] });
   const { store, isCompact } = plan.setup;
@@ -157,16 +158,18 @@ export function planOf(seed: number): Plan {
   const relays =
     billedBy === 'functions' && dice.isBelow(0.2) ? 'none' : dice.isBelow(0.15) ? 'all' : 'one';
   const wakesFunctions = billedBy === 'functions' && dice.isBelow(0.5);
+  // An app without a queue releases no tasks, and needs a process that relays.
+  const hasQueue = plan.setup.hasQueue || releasedBy === 'connect' || relays === 'none';
   const deployed: Plan = {
     ...plan,
-    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions },
+    setup: { ...plan.setup, billedBy, releasedBy, splitsPlain, relays, wakesFunctions, hasQueue },
   };
-  return relays === 'none' ? withoutOwnDelays(deployed) : deployed;
+  return release && relays === 'none' ? withoutOwnDelays(deployed) : deployed;
 }
 
 /**
- * Only a relaying app creates the tasks that a publisher failed to create. Without such an app,
- * every delayed message goes through the delay function.
+ * In 0.7.0, only a relaying app creates the tasks that a publisher failed to create. Without such an
+ * app, every delayed message goes through the delay function.
  */
 const withoutOwnDelays = (plan: Plan): Plan => ({
   ...plan,
@@ -240,7 +243,7 @@ function eventsOf(seed: number): Events {
       store: pick('firestore', 'redis', 'two-tier'),
       transaction: dice.isBelow(0.4),
       reads: dice.isBelow(0.5),
-      ledgerAll: dice.isBelow(0.7),
+      hasQueue: dice.isBelow(0.7),
       leaseMs,
       // As with the defaults, a lease outlasts several store calls that time out.
       storeTimeoutMs: leaseMs === 60_000 ? pick(1_000, 10_000) : 1_000,
@@ -381,7 +384,7 @@ const withSkipsDuringRuns = (plan: Events): Events => ({
   handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
 });
 
-/** A stream begins with a delayed message, which a paused queue holds long past its due time. */
+/** A stream begins with a delayed message, which a paused queue must not hold. */
 const withPausedQueue = (plan: Events): Events => ({
   ...plan,
   queuePausedMs: 25 * minute,

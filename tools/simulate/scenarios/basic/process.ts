@@ -17,7 +17,7 @@ import {
   releaseApp,
 } from '../../toolkit/functions.ts';
 import type { Host, Services } from '../../toolkit/ports.ts';
-import { billingSubscriptions, subscriptions } from '../../toolkit/settings.ts';
+import { billingSubscriptions, environment, subscriptions } from '../../toolkit/settings.ts';
 import type { Handle } from './handler.ts';
 import type { Setup } from './plan.ts';
 
@@ -62,13 +62,17 @@ export function startProgram({
 }: ProgramParts): Program {
   const { billedBy, releasedBy, store, isCompact } = setup;
   const needsKeys = billedBy === 'connect' || releasedBy === 'connect';
-  const toolkit = connectOn(host, {
-    relay: isRelay,
-    numbering: isCompact ? 'compact' : 'outbox',
-    limitsOf: (name) => billingLimits(setup, name),
-    ...(needsKeys && { store }),
-  });
-  broker.attach(subscriptions.delay, pushEndpoint(host, delayFunction(host, setup)));
+  const toolkit = connectOn(
+    host,
+    {
+      relay: isRelay,
+      numbering: isCompact ? 'compact' : 'outbox',
+      limitsOf: (name) => billingLimits(setup, name),
+      ...(needsKeys && { store }),
+    },
+    setup.hasQueue ? environment : { ...environment, TASK_QUEUES: '' },
+  );
+  broker.attach(subscriptions.delay, pushEndpoint(host, delayFunction(host)));
   const app = {
     machine: host.machine,
     toolkit,

@@ -90,9 +90,10 @@ export const basicProtections: readonly Protection[] = [
     bug: rewrite("$state === 'pending' || $_", "$state !== 'fired'"),
   },
   { name: 'a cancelled message leaves a tombstone in its stream', bug: remove },
-  { name: 'a delayed message is acked only after its task exists', bug: skipAwait },
-  { name: 'a transaction stores a mark for each task to be created', bug: remove },
-  { name: 'a mark is deleted only after its task exists', bug: skipAwait },
+  { name: 'a transaction stores the tombstones of the messages that it ends', bug: setValue('[]') },
+  { name: 'a release that has failed or crashed is retried without a task', bug: force(false) },
+  { name: 'an entry is not released while another run holds it', bug: force(false) },
+  { name: "an entry is released only when it is due by the store's clock", bug: remove },
   {
     name: 'a relay on standby sweeps for abandoned entries',
     bug: rewrite('$isSweep && !$_ && $_', '$isSweep'),
@@ -146,6 +147,9 @@ export const basicProtections: readonly Protection[] = [
     name: 'the fifo function runs the relay on a schedule',
     bug: rewrite("{ ...$others, '/relay': $_ }", '{ ...$others }'),
   },
-  { name: 'a process creates missing tasks even if it uses no delays', bug: emptyBody },
+  {
+    name: 'a process releases delayed messages even if it uses no delays',
+    bug: setValue('$0.filter((source) => source !== releases)'),
+  },
   { name: 'a subscription sweeps its parked messages', bug: force(false) },
 ];

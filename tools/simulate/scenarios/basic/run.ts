@@ -9,6 +9,7 @@ import { wakeUpOf } from '../../../../src/shared/delay/decide-wake-ups.ts';
 import type { DelayRecord } from '../../../../src/shared/delay/ledger.ts';
 import { type Cursor, cursorKeyOf } from '../../../../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
+import { taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { createQueue } from '../../fakes/cloud-tasks.ts';
@@ -17,6 +18,7 @@ import { startSchedule } from '../../fakes/platform.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
 import { endpointOf } from '../../toolkit/functions.ts';
 import { type Host, hostOf, type Services } from '../../toolkit/ports.ts';
+import { repairAfterRollback, repairIfRolledBack } from '../../toolkit/rollback.ts';
 import {
   billingSubscriptions,
   consumer,
@@ -62,7 +64,7 @@ const reportedWithinMinutes = 10;
 const settleMs = 30_000;
 /** Ten minutes, with 25% jitter. */
 const longestBackOffMs = 13 * minute;
-/** The timers of the relay and of the creation of tasks. */
+/** The timers of the relay and of the release of delayed messages. */
 const relayTimers = 5;
 
 /**
@@ -121,7 +123,9 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
       machine,
       answer: (url && wake?.(url)) || release,
     }));
+  const waits = watchWaits(stage, plan);
   const queue = createQueue({
+    loss: taskLossOf(plan),
     pausedUntilMs: startMs + (plan.queuePausedMs ?? 0),
     time,
     dice: diceOf('queue'),
@@ -168,8 +172,17 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ackDeadlineMs: minute,
   });
   for (const place of plan.skewsMs.keys()) boot(place, 1);
-  if (billedBy === 'functions') startSchedule(world);
+  if (billedBy === 'functions') startSchedule(stage, programs);
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
+  repairAfterRollback(
+    stage,
+    plan,
+    () => seen.machines,
+    () =>
+      repairIfRolledBack(
+        billedBy === 'connect' && relays === 'one' ? programs.slice(0, 1) : programs,
+      ),
+  );
   startCallers(world);
   startOperators(world);
 
@@ -189,7 +202,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     tasks: queue.waiting() - distantWakeUps(),
     'parked messages': all('ptk-parked').length,
     'stored retries of functions': plan.setup.wakesFunctions ? all('ptk-retries').length : 0,
-    'marks of tasks': all('ptk-untasked').length,
+    'delayed messages': waitingIn(stage),
+    'marks of 0.7.0': all('ptk-untasked').length,
     'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
       .length,
     'groups in counters': all<Counter>('ptk-streams').filter(({ carried }) => carried).length,
@@ -230,6 +244,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   return {
     ...seen,
     plan,
+    waits,
     story: stage.story,
     misfortunes: stage.misfortunes,
     left: left(),

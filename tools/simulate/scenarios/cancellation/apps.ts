@@ -11,6 +11,8 @@ import type { World } from './run.ts';
 
 export interface App extends Placed {
   readonly release: Releaser['answer'];
+  /** Posts to a path of the delay function. */
+  post(path: string): Promise<unknown>;
 }
 
 /** Starts a delay function, a release service and a subscriber of the target topic on one machine. */
@@ -22,10 +24,8 @@ export function startApp(world: World, place: number): App {
     tell(() => `${name}: ${text}${'reason' in fields ? ` (${fields.reason})` : ''}`);
   const log: Log = { debug() {}, info() {}, warn: noted, error: noted };
   const host = hostOf(machine, world, log);
-  broker.attach(
-    subscriptions.delay,
-    watched(world, pushEndpoint(host, delayFunction(host, plan.setup))),
-  );
+  const delay = delayFunction(host);
+  broker.attach(subscriptions.delay, watched(world, pushEndpoint(host, delay)));
   const toolkit = connectOn(host, { relay: false });
   void untilStarted(host, 'subscribe', () =>
     toolkit.subscribe(
@@ -39,6 +39,7 @@ export function startApp(world: World, place: number): App {
     machine,
     place,
     release: releaseApp(host, { store: 'firestore' }),
+    post: async (path) => (await delay()).commands?.[path]?.(),
     isOpen: machine.isAlive,
     // A function gets no time to close.
     shutDown: async () => machine.kill(),

@@ -1,5 +1,6 @@
 import { attribute } from '../../../../src/shared/core/message.ts';
 import { each, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { releasePromise } from '../../checks/releases.ts';
 import { expectationsOf } from './expectations.ts';
 import { keyOf, type Outcome } from './outcome.ts';
 import { messagesOf } from './publishers.ts';
@@ -18,6 +19,7 @@ const hasNumber = ({ published }: Outcome, stream: string, sequence: number): bo
   );
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
+  releasePromise<Outcome>(({ setup }) => setup.hasSchedule),
   {
     row: 'A message that `ptk-cancel` has cancelled is not released',
     check: (outcome) =>

@@ -1,3 +1,4 @@
+import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { Published } from '../../fakes/pubsub.ts';
 import type { InstructionName, Item, Plan } from './plan.ts';
@@ -27,6 +28,7 @@ export interface Seen {
 
 export interface Outcome extends Seen {
   readonly plan: Plan;
+  readonly waits: readonly Wait[];
   readonly machines: readonly Machine[];
   readonly misfortunes: readonly string[];
   readonly story: readonly string[];

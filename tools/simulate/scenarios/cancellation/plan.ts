@@ -27,7 +27,8 @@ export interface Item {
 }
 
 export interface Plan extends TroubledPlan {
-  readonly setup: { readonly ledgerAll: boolean };
+  /** `hasSchedule`: Cloud Scheduler calls `/relay` of the delay function. */
+  readonly setup: { readonly hasSchedule: boolean };
   readonly items: readonly Item[];
 }
 
@@ -45,7 +46,7 @@ export function planOf(seed: number): Plan {
     seed,
     troubledMs,
     spared: [],
-    setup: { ledgerAll: choices.isBelow(0.5) },
+    setup: { hasSchedule: choices.isBelow(0.5) },
     items: choices.some(2, 6, (index) => itemOf(choices, `call-${index + 1}`)),
   };
 }

@@ -1,10 +1,10 @@
 import { fullTopicName } from '../../../../src/shared/core/message.ts';
 import type { Publisher } from '../../../../src/shared/core/ports.ts';
-import { isActive } from '../../../../src/shared/delay/decide.ts';
-import type { DelayRecord } from '../../../../src/shared/delay/ledger.ts';
+import { taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import { strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
+import { startSchedule } from '../../fakes/platform.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { projectId, subscriptions, topics } from '../../toolkit/settings.ts';
 import { minute, startMs } from '../basic/plan.ts';
@@ -35,7 +35,9 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const seen: Seen = { copies: [], accepted: new Set(), handled: new Set() };
   const apps: App[] = [];
   const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
+  const waits = watchWaits(stage, plan);
   const queue = createQueue({
+    loss: plan.setup.hasSchedule ? taskLossOf(plan) : 0,
     time,
     dice: diceOf('queue'),
     trouble,
@@ -61,6 +63,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ackDeadlineMs,
   });
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
+  if (plan.setup.hasSchedule) startSchedule(stage, apps);
   const strike = strikesOn(stage, apps, (place) => startApp(world, place));
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
   for (const item of plan.items) time.at(startMs + item.atMs, () => void publish(world, item));
@@ -73,6 +76,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   return {
     ...seen,
     plan,
+    waits,
     machines: apps.map(({ machine }) => machine),
     misfortunes: stage.misfortunes,
     story: stage.story,
@@ -85,6 +89,6 @@ const leftIn = ({ plan, seen, broker, queue, all }: World) => ({
   'publishers at work': plan.items.length - seen.accepted.size,
   deliveries: broker.waiting(),
   tasks: queue.waiting(),
-  'delayed messages': all<DelayRecord>('ptk-delays').filter(isActive).length,
+  'delayed messages': waitingIn({ all }),
   'parked messages': all('ptk-parked').length,
 });

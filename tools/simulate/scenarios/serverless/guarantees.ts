@@ -1,5 +1,6 @@
 import { nameOf, oncePromises } from '../../checks/exactly-once.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
+import { releasePromise } from '../../checks/releases.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { batchPromises, closePromise, orderPromises } from '../retries/guarantees.ts';
@@ -208,6 +209,7 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
 ];
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
+  releasePromise<Outcome>(({ setup }) => setup.hasTicks),
   {
     row: 'With `receive`, the guarantees above hold in a service that has CPU only during requests',
     check: (outcome) =>

@@ -1,3 +1,4 @@
+import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type * as retries from '../retries/outcome.ts';
 import type { Item, Plan } from './plan.ts';
@@ -56,6 +57,7 @@ export type Publication = {
 export type Outcome = Omit<retries.Outcome, 'plan'> &
   Seen & {
     readonly plan: Plan;
+    readonly waits: readonly Wait[];
     /** Messages and replies in their topics, with copies. */
     readonly publications: readonly Publication[];
     /**

@@ -51,7 +51,7 @@ export type Plan = Omit<retries.Plan, 'setup' | 'items'> & {
 const storedWork = [
   'ptk-outbox',
   'ptk-streams',
-  'ptk-untasked',
+  'ptk-delays',
   'ptk-retries',
   'ptk-parked',
   'ptk-dead-letters',

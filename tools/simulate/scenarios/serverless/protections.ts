@@ -16,6 +16,10 @@ export const serverlessProtections: readonly Protection[] = [
   { name: 'a pass schedules a wake-up for the next sweep', bug: emptyBody },
   { name: 'a pass schedules a wake-up while the outbox has entries', bug: remove },
   { name: 'a pass schedules a wake-up while a counter holds messages', bug: remove },
+  {
+    name: 'a pass schedules a wake-up for a delayed message that may have no task',
+    bug: emptyBody,
+  },
   { name: 'a partial pass schedules a wake-up for a full one', bug: remove },
   {
     name: 'a wake-up fails if it cannot create the next one',

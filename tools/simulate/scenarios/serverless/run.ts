@@ -3,11 +3,13 @@ import { attribute } from '../../../../src/shared/core/message.ts';
 import { wakeUpOf } from '../../../../src/shared/delay/decide-wake-ups.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
+import { taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
 import { createStage } from '../../engine/environment.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { untilDone } from '../../engine/retry-until-done.ts';
 import { createQueue } from '../../fakes/cloud-tasks.ts';
 import { createBroker } from '../../fakes/pubsub.ts';
+import { repairAfterRollback, repairOn } from '../../toolkit/rollback.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { watchBlocks } from '../retries/blocked-streams.ts';
 import { nothingSeen } from '../retries/outcome.ts';
@@ -65,7 +67,9 @@ export async function simulate(given: Plan, isTold = false): Promise<Outcome> {
     ticksAskedAtMs: [],
   };
   const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
+  const waits = watchWaits(stage, plan);
   const queue = createQueue({
+    loss: hasTicks ? taskLossOf(plan) : 0,
     time,
     dice: diceOf('queue'),
     trouble,
@@ -121,6 +125,13 @@ export async function simulate(given: Plan, isTold = false): Promise<Outcome> {
         ),
     ),
   );
+  // No instance is sure to stay, so the operator does not ask which version runs.
+  repairAfterRollback(
+    stage,
+    plan,
+    () => world.instances.map(({ machine }) => machine),
+    () => void front.request({ kind: 'user' }, ({ toolkit }) => repairOn(toolkit)).catch(() => {}),
+  );
   if (hasTicks) void tickEachMinute(world, front);
 
   await time.runUntil(startMs + plan.troubledMs);
@@ -138,6 +149,7 @@ export async function simulate(given: Plan, isTold = false): Promise<Outcome> {
     ...retries.outcomeOf(world),
     ...seen,
     plan,
+    waits,
     lastTickAtMs,
     left: leftIn(world),
     publications: broker.log.flatMap(({ topic, outgoing: { data, attributes }, publishTimeMs }) => {
@@ -199,7 +211,8 @@ async function runToEnd(world: World): Promise<void> {
 const leftIn = (world: World) => ({
   ...retries.leftIn(world),
   tasks: world.queue.waiting(),
-  'marks of tasks': world.all('ptk-untasked').length,
+  'delayed messages': waitingIn(world),
+  'marks of 0.7.0': world.all('ptk-untasked').length,
   'dead letters and retries': world
     .all<DeadLetterRecord>('ptk-dead-letters')
     .filter(({ state }) => state !== 'closed' && isWoken(world.plan.setup)).length,

@@ -1,4 +1,5 @@
 import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
+import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
 import type { ServiceName } from './names.ts';
@@ -151,6 +152,7 @@ export const nothingSeen = (): Seen => ({
 /** The final state of a run, after the faults have ended and all work has had time to finish. */
 export type Outcome = Seen & {
   readonly plan: Plan;
+  readonly waits: readonly Wait[];
   readonly items: ReadonlyMap<string, Item>;
   readonly publications: readonly Publication[];
   readonly tasks: readonly CreatedTask[];

@@ -8,7 +8,7 @@ export const teamsProtections: readonly Protection[] = [
     bug: rewrite('$_.then($call)', '$call()'),
   },
   { name: 'a key keeps its sequence number', bug: remove },
-  { name: 'close flushes what its process wrote', bug: force(false) },
+  { name: 'close flushes what its process wrote', bug: setValue('Promise.resolve()') },
   { name: 'flush publishes what its process committed', bug: setValue('false') },
   { name: 'flush creates the tasks of its process', bug: setValue('false') },
   { name: 'a message that an operator skips is stored', bug: remove },
@@ -34,7 +34,6 @@ export const teamsProtections: readonly Protection[] = [
     name: 'a delayed message that is published again keeps its sequence number',
     bug: setValue('{ ...$0, kept: undefined }'),
   },
-  { name: 'a task calls the release service of its publisher', bug: rewrite('$_ ?? $own', '$own') },
   { name: 'a relay that is denied a topic leaves the entry to others', bug: force(false) },
   {
     name: 'a subscription does not start after close',

@@ -4,16 +4,18 @@ import type { ReleaseTarget } from '../../../../src/shared/delay/tasks.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
+import { taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import type { Machine } from '../../engine/machine.ts';
 import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
+import { repairAfterRollback, repairIfRolledBack } from '../../toolkit/rollback.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { createSubscription } from './accounts.ts';
 import { type App, startApp } from './apps.ts';
-import type { ServiceName } from './names.ts';
+import { publishers, type ServiceName } from './names.ts';
 import { startOnCall } from './on-call.ts';
 import { startOperators } from './operators.ts';
 import { nothingSeen, type Outcome, type Publication, type Seen } from './outcome.ts';
@@ -60,7 +62,14 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
         : [],
     );
   const broker = createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} });
-  const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers });
+  const waits = watchWaits(stage, plan);
+  const queue = createQueue({
+    loss: taskLossOf(plan),
+    time,
+    dice: diceOf('queue'),
+    trouble,
+    releasers,
+  });
   const openApps = (service?: ServiceName) =>
     apps.filter((app) => app.isOpen() && (service === undefined || app.service === service));
   const strike = strikesOn(stage, apps, (place) => startApp(world, place));
@@ -86,6 +95,13 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   }
   for (const place of plan.skewsMs.keys()) apps.push(startApp(world, place));
   for (const disaster of plan.disasters) time.at(startMs + disaster.atMs, () => strike(disaster));
+  repairAfterRollback(
+    stage,
+    plan,
+    () => seen.machines,
+    ({ target }) =>
+      repairIfRolledBack(openApps(publishers[basename(target) as keyof typeof publishers])),
+  );
   startPublishers(world);
   startOperators(world);
   void startOnCall(world);
@@ -98,6 +114,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   return {
     ...seen,
     plan,
+    waits,
     items,
     story: stage.story,
     misfortunes: stage.misfortunes,
@@ -136,7 +153,8 @@ const leftIn = ({ plan, seen, apps, broker, queue, all }: World) => ({
   'handlers at work': seen.runs.filter(({ end, machine }) => !end && machine.isAlive()).length,
   tasks: queue.waiting(),
   'parked messages': all('ptk-parked').length,
-  'marks of tasks': all('ptk-untasked').length,
+  'delayed messages': waitingIn({ all }),
+  'marks of 0.7.0': all('ptk-untasked').length,
   'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
     .length,
   'groups in counters': all<Counter>('ptk-streams').filter(({ carried }) => carried).length,
