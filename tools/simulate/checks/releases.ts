@@ -16,6 +16,8 @@ export interface Wait {
   owedAtMs: number;
   /** When it was released, cancelled or replaced. Infinite until then. */
   endedAtMs: number;
+  /** Whether a run has claimed it within the lease of another run, so that both publish. */
+  isClaimedTwice: boolean;
 }
 
 /** By then, the processes that were killed or frozen are back, and their leases have ended. */
@@ -34,21 +36,24 @@ export const taskLossOf = ({ seed, release }: Troubles): number =>
 export function watchWaits({ documents, all, sinceMs }: Stage, plan: Troubles): readonly Wait[] {
   const waits: Wait[] = [];
   const calmAtMs = plan.troubledMs + recoveryMs;
-  let open = new Map<string, { readonly wait: Wait; readonly rev: number }>();
+  let open = new Map<string, { wait: Wait; entry: StoredEntry; writtenAtMs: number }>();
   documents.onCommit('ptk-delays', () => {
     const before = open;
     open = new Map();
     for (const entry of all<StoredEntry>('ptk-delays').filter(isActive)) {
-      const { id, incarnation, generation, rev, state, leaseMs, dueAt } = entry;
+      const { id, incarnation, generation, rev, state, runId, leaseMs, dueAt } = entry;
       const name = `${id} ${incarnation} ${generation}`;
       const owedAtMs = Math.max(dueAt.toMillis() - startMs, sinceMs(), calmAtMs);
       const known = before.get(name);
-      const wait = known?.wait ?? { id, owedAtMs, endedAtMs: Number.POSITIVE_INFINITY };
+      const wait = known?.wait ?? { id, owedAtMs, endedAtMs: Number.POSITIVE_INFINITY, isClaimedTwice: false };
       if (!known) waits.push(wait);
+      const writtenAtMs = known?.entry.rev === rev ? known.writtenAtMs : sinceMs();
+      if (known?.entry.runId && runId && runId !== known.entry.runId)
+        wait.isClaimedTwice ||= sinceMs() < known.writtenAtMs + known.entry.leaseMs;
       // A release that a fault has hit keeps its lease or its back-off.
-      if (state === 'releasing' && rev !== known?.rev && sinceMs() < calmAtMs)
-        wait.owedAtMs = Math.max(owedAtMs, sinceMs() + leaseMs);
-      open.set(name, { wait, rev });
+      if (state === 'releasing' && writtenAtMs < calmAtMs)
+        wait.owedAtMs = Math.max(wait.owedAtMs, writtenAtMs + leaseMs);
+      open.set(name, { wait, entry, writtenAtMs });
     }
     for (const [name, { wait }] of before) if (!open.has(name)) wait.endedAtMs = sinceMs();
   });

@@ -151,7 +151,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A delayed message is published once, at its due time or after it, never before',
-    check({ runs, accepted, told }) {
+    check({ runs, accepted, told, waits }) {
       const moves = told.filter(({ kind }) => kind === 'move');
       // A reschedule without a response may have been applied, even if its retry came too late.
       const moved = new Map(
@@ -167,9 +167,9 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const early = delayed.filter(({ beganAtMs, dueMs }) => beganAtMs < dueMs);
       return {
         tests: delayed.length,
-        broken: early.map(
+        broken: [...early.map(
           ({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`,
-        ),
+        ), ...waits.flatMap(({ id, isClaimedTwice }) => isClaimedTwice ? `two runs release ${id} at once` : [])],
       };
     },
   },

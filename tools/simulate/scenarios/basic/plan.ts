@@ -338,6 +338,7 @@ function eventsOf(seed: number): Events {
   if (percent < 53) return withUnansweredWrites(plan);
   if (percent < 55) return withLostResponses(plan);
   if (percent < 56) return withReplayedRedrives(plan);
+  if (percent < 62) return withCancelledHead(plan);
   return plan;
 }
 
@@ -393,6 +394,17 @@ const withPausedQueue = (plan: Events): Events => ({
     { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
     ...plan.messages,
   ],
+});
+
+/** A stream begins with a delayed message that is cancelled, so only its tombstone frees the next. */
+const withCancelledHead = (plan: Events): Events => ({
+  ...plan,
+  messages: [
+    { key: 'later-first', atMs: 0, way: 'direct', dueMs: 15 * minute, stream: 's2' },
+    { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
+    ...plan.messages,
+  ],
+  acts: [{ kind: 'cancel', key: 'later-first', atMs: minute, toMs: 0 }, ...plan.acts],
 });
 
 /** A stream's handler hangs when the faults end, so the stream stalls for all of `maxRunMs`. */

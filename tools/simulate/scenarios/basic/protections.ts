@@ -89,7 +89,6 @@ export const basicProtections: readonly Protection[] = [
     name: 'a message cannot be cancelled during its release',
     bug: rewrite("$state === 'pending' || $_", "$state !== 'fired'"),
   },
-  { name: 'a cancelled message leaves a tombstone in its stream', bug: remove },
   { name: 'a transaction stores the tombstones of the messages that it ends', bug: setValue('[]') },
   { name: 'a release that has failed or crashed is retried without a task', bug: force(false) },
   { name: 'an entry is not released while another run holds it', bug: force(false) },

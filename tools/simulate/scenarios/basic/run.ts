@@ -64,6 +64,8 @@ const reportedWithinMinutes = 10;
 const settleMs = 30_000;
 /** Ten minutes, with 25% jitter. */
 const longestBackOffMs = 13 * minute;
+/** The stored tasks of 0.7.0 are deleted once an hour. */
+const cleanupMs = 62 * minute;
 /** The timers of the relay and of the release of delayed messages. */
 const relayTimers = 5;
 
@@ -232,7 +234,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     quiet = !wasFrozen && Object.values(left()).every((count) => count === 0) ? quiet + 1 : 0;
   }
   // The stored copy of a finished message is deleted when its back-off ends.
-  const untilMs = time.nowMs() + longestBackOffMs;
+  const untilMs = time.nowMs() + (plan.release && !plan.setup.hasQueue ? cleanupMs : longestBackOffMs);
   while (all('ptk-retries').length > 0 && time.nowMs() < untilMs)
     await time.runUntil(time.nowMs() + minute);
 
