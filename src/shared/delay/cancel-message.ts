@@ -45,6 +45,7 @@ async function applyToEntry(
     const record = write ?? current?.record;
     if (record?.state !== 'cancelled') return { outcome, isCancelled: false };
     // The tombstone goes first: if that fails, the remaining task will publish it.
+    // Protection: a cancelled message leaves a tombstone in its stream.
     await publishPendingTombstones(parts, record.owed);
     if (current) await deleteReplaced(parts, record, current.record);
     return { outcome, isCancelled: true };

@@ -223,7 +223,6 @@ export function createDelayClient(
     if (end.kind === 'changed') return { outcome: end.kind };
     if (end.kind !== 'written' || end.record.state !== 'cancelled') return { outcome: 'tooLate' };
     // Publish the tombstone first: if that fails, the remaining task will publish it.
-    // Protection: a cancelled message leaves a tombstone in its stream.
     await publishPendingTombstones(parts, end.record.owed);
     await deleteReplaced(resolved, end.record, end.before);
     return { outcome: outcomeOfCancel(end.record) };
