@@ -45,7 +45,12 @@ export function watchWaits({ documents, all, sinceMs }: Stage, plan: Troubles): 
       const name = `${id} ${incarnation} ${generation}`;
       const owedAtMs = Math.max(dueAt.toMillis() - startMs, sinceMs(), calmAtMs);
       const known = before.get(name);
-      const wait = known?.wait ?? { id, owedAtMs, endedAtMs: Number.POSITIVE_INFINITY, isClaimedTwice: false };
+      const wait = known?.wait ?? {
+        id,
+        owedAtMs,
+        endedAtMs: Number.POSITIVE_INFINITY,
+        isClaimedTwice: false,
+      };
       if (!known) waits.push(wait);
       const writtenAtMs = known?.entry.rev === rev ? known.writtenAtMs : sinceMs();
       if (known?.entry.runId && runId && runId !== known.entry.runId)

@@ -167,9 +167,12 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const early = delayed.filter(({ beganAtMs, dueMs }) => beganAtMs < dueMs);
       return {
         tests: delayed.length,
-        broken: [...early.map(
-          ({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`,
-        ), ...waits.flatMap(({ id, isClaimedTwice }) => isClaimedTwice ? `two runs release ${id} at once` : [])],
+        broken: [
+          ...early.map(({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`),
+          ...waits.flatMap(({ id, isClaimedTwice }) =>
+            isClaimedTwice ? `two runs release ${id} at once` : [],
+          ),
+        ],
       };
     },
   },

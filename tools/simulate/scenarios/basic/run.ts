@@ -234,7 +234,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     quiet = !wasFrozen && Object.values(left()).every((count) => count === 0) ? quiet + 1 : 0;
   }
   // The stored copy of a finished message is deleted when its back-off ends.
-  const untilMs = time.nowMs() + (plan.release && !plan.setup.hasQueue ? cleanupMs : longestBackOffMs);
+  const untilMs =
+    time.nowMs() + (plan.release && !plan.setup.hasQueue ? cleanupMs : longestBackOffMs);
   while (all('ptk-retries').length > 0 && time.nowMs() < untilMs)
     await time.runUntil(time.nowMs() + minute);
 
