@@ -2,7 +2,6 @@ import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
 import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
-import type { ServiceName } from './names.ts';
 import type { Item, Plan, Publishing, Subscriber } from './plan.ts';
 
 /** A call of a handler. Times count from the start of the run. */
@@ -125,9 +124,8 @@ export type Seen = {
    * failed publishes were permission denials.
    */
   readonly backedOff: Set<string>;
-  /** Every process, including those that have ended, and the service of each process by name. */
+  /** Every process, including those that have ended. */
   readonly machines: Machine[];
-  readonly serviceOf: Map<string, ServiceName>;
 };
 
 export const nothingSeen = (): Seen => ({
@@ -144,7 +142,6 @@ export const nothingSeen = (): Seen => ({
   denials: [],
   backedOff: new Set(),
   machines: [],
-  serviceOf: new Map(),
   looks: [],
   retriesNow: [],
 });

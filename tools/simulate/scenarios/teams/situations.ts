@@ -1,4 +1,3 @@
-import { basename } from 'node:path';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { attemptsIn } from './handling-guarantees.ts';
 import { firstPublicationOf, type Outcome } from './outcome.ts';
@@ -83,10 +82,6 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
     isCalm(outcome.plan) ? count(attemptsIn(outcome), ({ failures }) => failures > 1) : 0,
   "a relay is denied the other service's topic": ({ denials }) =>
     count(denials, (what) => what === 'topic'),
-  "a process is denied the other service's queue": ({ denials }) =>
-    count(denials, (what) => what === 'queue'),
-  "a process creates the other service's task": ({ tasks, serviceOf }) =>
-    count(tasks, ({ queue, creator }) => serviceOf.get(creator) !== basename(queue)),
   '`flush` follows a commit': finished('flush'),
   '`close` follows a commit': finished('close'),
   '`close` is called while a handler runs': ({ closed }) =>
