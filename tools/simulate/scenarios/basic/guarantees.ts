@@ -1,6 +1,7 @@
 import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
+import { releasePromise } from '../../checks/releases.ts';
 import { type Bill, bookOf, type Outcome } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
 
@@ -48,6 +49,7 @@ const cancelledIn = ({ told }: Outcome): ReadonlySet<string> =>
   );
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [
+  releasePromise<Outcome>(),
   {
     row: 'No message is lost',
     check(outcome) {
@@ -111,7 +113,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   },
   {
     row: 'A delayed message is published once, at its due time or after it, never before',
-    check({ runs, accepted, told }) {
+    check({ runs, accepted, told, waits }) {
       const moves = told.filter(({ kind }) => kind === 'move');
       // A reschedule without a response may have been applied, even if its retry came too late.
       const moved = new Map(
@@ -127,9 +129,12 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       const early = delayed.filter(({ beganAtMs, dueMs }) => beganAtMs < dueMs);
       return {
         tests: delayed.length,
-        broken: early.map(
-          ({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`,
-        ),
+        broken: [
+          ...early.map(({ key, beganAtMs, dueMs }) => `${key} came ${dueMs - beganAtMs} ms early`),
+          ...waits.flatMap(({ id, isClaimedTwice }) =>
+            isClaimedTwice ? `two runs release ${id} at once` : [],
+          ),
+        ],
       };
     },
   },

@@ -1,7 +1,7 @@
 import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
+import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
-import type { ServiceName } from './names.ts';
 import type { Item, Plan, Publishing, Subscriber } from './plan.ts';
 
 /** A call of a handler. Times count from the start of the run. */
@@ -124,9 +124,8 @@ export type Seen = {
    * failed publishes were permission denials.
    */
   readonly backedOff: Set<string>;
-  /** Every process, including those that have ended, and the service of each process by name. */
+  /** Every process, including those that have ended. */
   readonly machines: Machine[];
-  readonly serviceOf: Map<string, ServiceName>;
 };
 
 export const nothingSeen = (): Seen => ({
@@ -143,7 +142,6 @@ export const nothingSeen = (): Seen => ({
   denials: [],
   backedOff: new Set(),
   machines: [],
-  serviceOf: new Map(),
   looks: [],
   retriesNow: [],
 });
@@ -151,6 +149,7 @@ export const nothingSeen = (): Seen => ({
 /** The final state of a run, after the faults have ended and all work has had time to finish. */
 export type Outcome = Seen & {
   readonly plan: Plan;
+  readonly waits: readonly Wait[];
   readonly items: ReadonlyMap<string, Item>;
   readonly publications: readonly Publication[];
   readonly tasks: readonly CreatedTask[];
