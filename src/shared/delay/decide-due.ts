@@ -22,7 +22,8 @@ const headStartMs = (entry: Pick<DelayRecord, 'queue'>): number =>
 export function releaseTimeOf(entry: Omit<WaitingEntry, 'key'>): number {
   if (!isReadable(entry)) return Number.POSITIVE_INFINITY;
   // Protection: an entry is not released while another run holds it.
-  if (entry.state === 'releasing') return entry.writtenAtMs + entry.leaseMs + headStartMs(entry);
+  if (entry.state === 'releasing')
+    return Math.max(entry.writtenAtMs + entry.leaseMs, entry.dueAtMs) + headStartMs(entry);
   return entry.dueAtMs + headStartMs(entry);
 }
 
