@@ -51,7 +51,7 @@ locals {
   }
 }
 
-# `/relay` of the delay function creates the tasks that dead publishers left: only its account may add tasks to the queues.
+# `/relay` of the delay function publishes the due messages that no task has released.
 locals {
   scheduled = {
     dedup = contains(local.retrying, "dedup") ? ["sweep"] : []

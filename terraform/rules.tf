@@ -173,7 +173,12 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = local.uses_handler || lookup(var.settings.delay, "DELAY_LEDGER", "ids") == "ids"
+      condition     = lookup(var.settings.delay, "DELAY_LEDGER", "") != "ids"
+      error_message = "settings.delay.DELAY_LEDGER is ids, but a message without a ledger entry is lost with its task. Remove DELAY_LEDGER; waiting messages are still published."
+    }
+
+    precondition {
+      condition     = local.uses_handler || lookup(var.settings.delay, "DELAY_LEDGER", "") != "all"
       error_message = "settings.delay.DELAY_LEDGER is all, but handler-less tasks do not check the ledger. Set delay.mode to handler, or omit DELAY_LEDGER."
     }
   }

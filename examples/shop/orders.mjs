@@ -82,8 +82,9 @@ if (PAYMENT_TIMEOUT_MS) {
 app.post('/tasks/release', (c) => ptk.release.fetch(c.req.raw));
 
 // Cloud Scheduler calls this, to publish what a crashed instance left in the outbox.
+const { work } = ptk;
 app.post('/work', async (c) => {
-  const response = await ptk.work.fetch(c.req.raw);
+  const response = await work.fetch(c.req.raw);
   // The exporter's timer has no CPU between requests.
   if (response.ok) await meterProvider.forceFlush().catch(console.error);
   return response;

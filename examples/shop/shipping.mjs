@@ -53,8 +53,9 @@ app.post('/pubsub/shipping', (c) => shipping.fetch(c.req.raw));
 app.post('/pubsub/reminders', (c) => reminders.fetch(c.req.raw));
 app.post('/tasks/release', (c) => ptk.release.fetch(c.req.raw)); // Cloud Tasks, when a reminder is due
 // Cloud Scheduler calls this every minute.
+const { work } = ptk;
 app.post('/work', async (c) => {
-  const response = await ptk.work.fetch(c.req.raw);
+  const response = await work.fetch(c.req.raw);
   // The exporter's timer has no CPU between requests.
   if (response.ok) await meterProvider.forceFlush().catch(console.error);
   return response;

@@ -255,6 +255,17 @@ run "first_service_that_is_not_default" {
   expect_failures = [terraform_data.rules]
 }
 
+run "messages_without_a_ledger_entry" {
+  command = plan
+
+  variables {
+    features = { delay = true }
+    settings = { delay = { DELAY_LEDGER = "ids" } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
 run "ledger_that_nobody_asks" {
   command = plan
 

@@ -70,6 +70,11 @@ const mistakes = [
     ],
   },
   {
+    what: 'delayed messages without a ledger entry',
+    variables: { features: { delay: true }, settings: { delay: { DELAY_LEDGER: 'ids' } } },
+    messages: ['is lost with its task. Remove DELAY_LEDGER'],
+  },
+  {
     what: 'invalid settings of App Engine delays',
     variables: {
       features: { delay: true },

@@ -325,7 +325,7 @@ export function stoppedQueue(queue: string, state: string, place: DeploymentLoca
   const deleted = isMissing
     ? '. Cloud Tasks rejects the name of a deleted queue for days: then TASK_QUEUES must name a new one'
     : '';
-  const why = `it is ${state}, so its delayed messages are not released${deleted}`;
+  const why = `it is ${state}, so its delayed messages wait for a worker or a scheduled call, and handler-less ones are not published${deleted}`;
   return {
     level: 'error',
     what: `queue ${queue}`,
@@ -356,7 +356,7 @@ export function lossyDefaultsOf({
       })),
       ...attemptLimits.map(({ queue, maxAttempts }) => ({
         what: `queue ${queue}`,
-        why: `it drops a delayed message after ${maxAttempts} attempts, without a dead letter`,
+        why: `it drops a task after ${maxAttempts} attempts. Its message then waits for a worker or a scheduled call, and a handler-less one is lost`,
         command: fixes.removeAttemptLimit(queue),
       })),
     ].map((finding) => ({ level: 'warning', ...finding })),

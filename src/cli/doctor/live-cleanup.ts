@@ -6,7 +6,7 @@ import { shortName } from '../../shared/core/names.ts';
 import type { TaskName } from '../../shared/core/ports.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { taskNamesOf } from '../../shared/delay/entries.ts';
-import { hasTask, ledgerKeyOf } from '../../shared/delay/ledger.ts';
+import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
 import { statusOf, told } from './ask.ts';
 import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
@@ -26,10 +26,11 @@ const unlessGone = (deleting: Promise<unknown>) =>
 
 /**
  * Cancels a delayed test message and deletes its task.
+ * @param runsEarly whether its task runs before the message is due
  * @returns whether the message's database record may be deleted. A task that still runs and finds
  *   no record would publish a dead letter
  */
-async function endDelay(live: Live, id: string): Promise<boolean> {
+async function endDelay(live: Live, id: string, runsEarly: boolean): Promise<boolean> {
   const { runtime } = live;
   const { delays: ledger } = await runtime.store();
   const { nowMs, stored } = await ledger.look(ledgerKeyOf(id));
@@ -37,7 +38,9 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
   const { record, writtenAtMs } = stored;
   const { scheduler } = await runtime.delays.services();
   const followUps =
-    record.state === 'fired' ? [] : followUpsOf(record, runtime.config.delays.queues, nowMs);
+    record.state === 'fired' || !runsEarly
+      ? []
+      : followUpsOf(record, runtime.config.delays.queues, nowMs);
   const tasks = [...taskNamesOf(record, nowMs), ...followUps];
   const remove = (names: readonly TaskName[]) =>
     Promise.all(names.map((task) => scheduler.remove(task)));
@@ -49,7 +52,7 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
   const deletedAtMs = (await ledger.look(ledgerKeyOf(id))).nowMs;
   if (
     record.state === 'fired' ||
-    record.dueAtMs > deletedAtMs ||
+    (!runsEarly && record.dueAtMs > deletedAtMs) ||
     nowMs > writtenAtMs + longestAttemptMs
   )
     return true;
@@ -64,9 +67,6 @@ async function endDelay(live: Live, id: string): Promise<boolean> {
  * @returns whether the task is known to have no running attempt
  */
 async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
-  // A task that is stored in the database needs no wait here: a worker that has begun it has
-  // already claimed the message's record, or does so within `graceMs`.
-  if (!hasTask({ queue })) return true;
   const { clock } = system;
   const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
   for (
@@ -100,7 +100,7 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
   const { pubsub, admin } = live;
   const names = namesOf(run);
   const ids = [names.delayed, names.cancelled];
-  const ended = await Promise.allSettled(ids.map((id) => endDelay(live, id)));
+  const ended = await Promise.allSettled(ids.map((id) => endDelay(live, id, id === names.delayed)));
   const delayIds = ids.filter((_, index) => Object(ended[index]).value === true);
   const streams = [names.ordered, names.committed];
   const deleteTopic = async () => {

@@ -6,10 +6,12 @@ import type { ProbeRun } from '../../shared/backends/store/probes.ts';
 import { deadLetter } from '../../shared/core/delivery.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { Log, Meter, Task } from '../../shared/core/ports.ts';
+import type { Log, Meter, Scheduler } from '../../shared/core/ports.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
-import { createEntryTask, taskNamesOf } from '../../shared/delay/entries.ts';
+import { createDelayClient } from '../../shared/delay/client.ts';
+import { taskBodyOf, taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
+import { encodeTask, ledgerTaskId } from '../../shared/delay/tasks.ts';
 import { selectionOf } from '../../shared/failures/dead-letters/filter.ts';
 import { told } from './ask.ts';
 import { decideEnded, decideGivenUp, decideRelease } from './decide-live.ts';
@@ -19,16 +21,14 @@ import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
 import type { RouteProbes } from './live-routes.ts';
 import type { Until } from './live-steps.ts';
-import { followUpsOf, readTask } from './live-tasks.ts';
+import { farDelayMs, followUpsOf, readTask } from './live-tasks.ts';
 
 const delayMs = 1_000;
 /**
- * How long doctor waits for a running worker to publish a due test message that is stored in the
- * database. After that, doctor publishes the message itself.
+ * How long doctor waits for a running worker to publish a due test message that has no task.
+ * After that, doctor publishes the message itself.
  */
 const workersFirstMs = 1_000;
-/** The delay of the test message that gets cancelled: long enough that it never becomes due. */
-const cancelledDelayMs = 3 * 3_600_000;
 
 /**
  * The steps of `doctor --live` that send test messages (probes). They use the same code as
@@ -116,9 +116,9 @@ export function createProbes(
   };
   const entryOf = async (id: string) => {
     const { nowMs, stored } = await (await runtime.store()).delays.look(ledgerKeyOf(id));
-    const [task] = stored ? taskNamesOf(stored.record, nowMs) : [];
-    if (!stored || !task) throw new Error('the delayed message is not in the ledger');
-    return { record: stored.record, nowMs, name: task, task: `${task.queue}/tasks/${task.id}` };
+    if (!stored) throw new Error('the delayed message is not in the ledger');
+    const [task] = taskNamesOf(stored.record, nowMs);
+    return { record: stored.record, nowMs, task: task ? `${task.queue}/tasks/${task.id}` : '' };
   };
 
   let standIn: Promise<ReleaseServer> | undefined;
@@ -140,16 +140,33 @@ export function createProbes(
   };
 
   /**
-   * Waits until the delayed test message that is stored in the database is published. Unless a
-   * worker is faster, doctor publishes that message itself, and no other.
+   * Delays a test message that only its task can release: the task runs at once, and the message is
+   * not due for hours, so no worker or scheduled call hides a release service that fails.
+   * @returns how long before the due time the task runs
    */
-  const releaseStored = async (until: Until): Promise<CheckResult> => {
-    const [{ scheduler }, { release }] = await Promise.all([
-      runtime.delays.services(),
-      runtime.delays.taskCalls(),
-    ]);
+  const sendWithEarlyTask = async (): Promise<number> => {
+    const [parts] = await Promise.all([runtime.delays.services(), runtime.delays.client()]);
+    const earlyMs = farDelayMs - delayMs;
+    const schedule: Scheduler['schedule'] = (task) =>
+      parts.scheduler.schedule({ ...task, scheduledForMs: task.scheduledForMs - earlyMs });
+    const scheduler = { ...parts.scheduler, schedule };
+    await createDelayClient({ ...parts, scheduler, finalTopic: run.topic }).schedule(
+      { key: names.delayed, data: text },
+      { id: names.delayed, inMs: farDelayMs },
+    );
+    return earlyMs;
+  };
+
+  /**
+   * Delays a test message without a queue. Unless a worker is faster, doctor publishes that message
+   * itself, and no other.
+   */
+  const delayWithoutTask = async (until: Until): Promise<CheckResult> => {
+    await send(names.delayed, { id: names.delayed, delayMs });
+    hasCreatedTask = true;
+    const { release } = await runtime.delays.taskCalls();
     return until('the delayed message was not published', async () => {
-      const { record, nowMs, name } = await entryOf(names.delayed);
+      const { record, nowMs } = await entryOf(names.delayed);
       if (record.state === 'fired') {
         const by = hasStoodIn ? 'doctor itself, as no worker was faster' : 'a worker';
         return (
@@ -158,21 +175,14 @@ export function createProbes(
         );
       }
       if (nowMs < record.dueAtMs + workersFirstMs) return undefined;
-      if (
-        !(await scheduler.exists(name)) &&
-        (await entryOf(names.delayed)).record.state === 'pending'
-      )
-        throw new Error('the delayed message has no task');
-      const schedule = async ({ id, body }: Task) => {
-        const { kind } = await release({
-          id,
-          queue: shortName(record.queue),
-          body: Buffer.from(body).toString(),
-          attempt: 1,
-        });
-        hasStoodIn ||= kind === 'published';
-      };
-      await createEntryTask({ ...scheduler, schedule }, record);
+      const body = encodeTask({ ...taskBodyOf(record), scheduledForMs: record.dueAtMs });
+      const { kind } = await release({
+        id: ledgerTaskId(record, 1),
+        queue: shortName(record.queue),
+        body: Buffer.from(body).toString(),
+        attempt: 1,
+      });
+      hasStoodIn ||= kind === 'published';
       return undefined;
     });
   };
@@ -258,13 +268,12 @@ export function createProbes(
     },
 
     async delay(until: Until): Promise<CheckResult> {
+      if (needsNoTask) return delayWithoutTask(until);
       if (standsIn) await serveOwnRelease();
-      await send(names.delayed, { id: names.delayed, delayMs });
-      requireTask(names.delayed);
+      const earlyMs = await sendWithEarlyTask();
       hasCreatedTask = true;
-      if (needsNoTask) return releaseStored(until);
       const { task, record: first } = await entryOf(names.delayed);
-      const { dueAtMs } = first;
+      const dueAtMs = first.dueAtMs - earlyMs;
       const probe = {
         release: config.delays.release,
         queue: first.queue,
@@ -310,19 +319,15 @@ export function createProbes(
     },
 
     async cancel(): Promise<CheckResult> {
-      await send(names.cancelled, { id: names.cancelled, delayMs: cancelledDelayMs });
+      await send(names.cancelled, { id: names.cancelled, delayMs: farDelayMs });
       requireTask(names.cancelled);
       const { outcome } = await (await runtime.delays.client()).cancel(names.cancelled);
       requireTask(names.cancelled);
-      const { record, name, task } = await entryOf(names.cancelled);
+      const { record, task } = await entryOf(names.cancelled);
       if (outcome !== 'cancelled' || record.state !== 'cancelled')
         throw new Error(`cancel returned ${outcome}, and the message is ${record.state}`);
-      const { scheduler } = await runtime.delays.services();
-      if (
-        needsNoTask
-          ? await scheduler.exists(name)
-          : 'value' in (await told(place, () => admin.task(task)))
-      )
+      if (needsNoTask) return ok('cancel', 'a delayed message was cancelled');
+      if ('value' in (await told(place, () => admin.task(task))))
         throw new Error('the task of the cancelled message still exists');
       return ok('cancel', 'a delayed message was cancelled, and its task deleted');
     },

@@ -139,7 +139,7 @@ export async function createStage(
   return {
     probes,
     routes,
-    /** Whether delayed test messages can be sent: a queue exists, or the database stores tasks. */
+    /** Whether delayed test messages can be sent: a queue exists, or they need none. */
     hasQueue: () => needsNoTask || settings.TASK_QUEUES !== '' || toClean.ownQueue !== '',
 
     async setUp(until: Until): Promise<CheckResult> {

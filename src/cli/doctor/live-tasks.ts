@@ -1,7 +1,7 @@
 import type { TaskState } from '../../shared/backends/google/admin.ts';
 import { grpcCode } from '../../shared/backends/google/grpc.ts';
 import type { TaskName } from '../../shared/core/ports.ts';
-import type { DelayRecord } from '../../shared/delay/ledger.ts';
+import { type DelayRecord, hasTask } from '../../shared/delay/ledger.ts';
 import { ledgerTaskId, taskQueueOf } from '../../shared/delay/tasks.ts';
 import { told } from './ask.ts';
 import type { Live } from './live-context.ts';
@@ -12,6 +12,9 @@ export const readTask = ({ place, admin }: Live, task: string) =>
     [grpcCode.notFound, undefined],
     [grpcCode.failedPrecondition, undefined],
   ]);
+
+/** The delay of a test message that no process may find due while doctor runs. */
+export const farDelayMs = 3 * 3_600_000;
 
 /** The minimum time between the replacement tasks of a delayed message (see `followUpsOf`). */
 const intervalMs = 60_000;
@@ -30,10 +33,11 @@ export function followUpsOf(
   queues: readonly string[],
   nowMs: number,
 ): TaskName[] {
-  const count = Math.min(Math.floor((nowMs - record.dueAtMs) / intervalMs) + 2, mostFollowUps);
-  const ids = Array.from({ length: Math.max(count, 0) }, (_, index) =>
-    ledgerTaskId(record, index + 2),
-  );
+  if (!hasTask(record)) return [];
+  // The first task may run before the due time. Its replacement does not.
+  const lateMs = Math.max(nowMs - record.dueAtMs, 0);
+  const length = Math.min(Math.floor(lateMs / intervalMs) + 2, mostFollowUps);
+  const ids = Array.from({ length }, (_, index) => ledgerTaskId(record, index + 2));
   return ids.map((id) => ({
     id,
     queue: queues.length > 0 ? taskQueueOf(id, queues) : record.queue,

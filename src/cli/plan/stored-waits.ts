@@ -4,7 +4,7 @@ import type { Counts } from './ways.ts';
 // of workers. The constants are fitted to the counts of test/cli/unit/plan-fleet.release.test.ts.
 
 /**
- * The database operations for a retry or delayed task that waits in the database: its record is
+ * The database operations for a retry that waits in the database: its record is
  * written, claimed by a worker, and deleted.
  * @param perSecond the rate of such records
  */
@@ -20,7 +20,7 @@ export function storedWaitCounts(collection: string, perSecond: number): Counts 
 }
 
 /**
- * The extra reads per stored retry or task that the other workers cause. While one worker runs the
+ * The extra reads per stored retry or delayed message that the other workers cause. While one worker runs the
  * due records, the others poll at intervals in case it fails, until no work is left.
  */
 export function standbyReads(workers: number, perSecond: number): number {
@@ -32,8 +32,5 @@ export function standbyReads(workers: number, perSecond: number): number {
   return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
-/**
- * Workers also poll the records that request a task for a delayed message (`ptk-untasked`). That
- * costs this share of `standbyReads`.
- */
-export const markerStandbyShare = 0.7;
+/** The reads of the queries and listeners by which a worker finds a delayed message that is due. */
+export const dueEntryReads = (perSecond: number): number => 2 + 3 / (1 + perSecond / 4);

@@ -3,7 +3,7 @@ import { chunkBytes, packedBytes } from '../../shared/delay/payloads.ts';
 import { hopMs } from '../../shared/delay/tasks.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
 import { dayMs } from './quantities.ts';
-import { markerStandbyShare, standbyReads, storedWaitCounts } from './stored-waits.ts';
+import { dueEntryReads, standbyReads, storedWaitCounts } from './stored-waits.ts';
 import {
   type Arrival,
   type CountedWay,
@@ -58,8 +58,6 @@ export type Usage = {
 export const envelopeBytes = 200;
 /** The minimum size that Pub/Sub bills for a request. */
 const leastBilledBytes = 1_000;
-/** How long the deduplication record of a delayed message is kept in the mode `no-ledger`. */
-const releaseKeepMs = 32 * dayMs;
 /** The share of Redis memory in use at which Terraform's alert fires. */
 const cacheAlertShare = 0.8;
 /** A publisher treats a stream as idle after this time without a message. */
@@ -89,7 +87,7 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
 
   const encodedBytes = Math.ceil(load.bytes / 3) * 4 + envelopeBytes;
   const chunks =
-    delay && delay !== 'handler-less' && encodedBytes > packedBytes
+    delay === 'ledger' && encodedBytes > packedBytes
       ? Math.ceil((load.bytes + envelopeBytes) / chunkBytes)
       : 0;
   const delaying = delay
@@ -104,12 +102,10 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   const taskBytes = chunks > 0 ? envelopeBytes : encodedBytes;
   const bytesIn = (of: Counts, collection: string) => of[`storedBytes ptk-${collection}`] ?? 0;
   const byteMs =
-    bytesIn(handling, 'dedup') * load.keepMs +
-    bytesIn(delaying, 'dedup') * (delay === 'no-ledger' ? releaseKeepMs : load.keepMs) +
+    (bytesIn(handling, 'dedup') + bytesIn(delaying, 'dedup')) * load.keepMs +
     bytesIn(counts, 'outbox') * outboxOptions.stubTtlSeconds.default * 1_000 +
     bytesIn(counts, 'delays') * (load.delayMs + endedKeepMs) +
-    (load.queues === 0 ? taskBytes * load.delayMs : 0) +
-    (delay === 'ledger' || chunks > 0 ? load.bytes * load.delayMs : 0);
+    (delay === 'ledger' ? load.bytes * load.delayMs : 0);
   const perMs = load.perSecond / 1_000;
   const functions = way.via === 'functions' ? [handling, ...(delay ? [delaying] : [])] : [];
   return {
@@ -140,20 +136,14 @@ function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Count
 
 /**
  * Adjusts the operations per delayed message, which were measured with one worker and a Cloud Tasks
- * queue, to the given load. Without a queue, each task is a database record, and is costed like a
- * stored retry but in an index range of its own.
+ * queue, to the given load. Without a queue, a worker finds each entry that is due.
  */
 function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Counts {
+  const { taskCalls: _, dispatches: __, ...untasked } = delaying;
   const standby = standbyReads(workers, perSecond);
-  const markers = { 'reads ptk-untasked': markerStandbyShare * standby };
-  if (queues > 0) return weighted([1, delaying], [1, markers]);
-  const { taskCalls: _, dispatches = 0, ...others } = delaying;
-  return weighted(
-    [1, others],
-    [1, markers],
-    [dispatches, storedWaitCounts('ptk-retries/tasks', perSecond * dispatches)],
-    [standby, { 'reads ptk-retries/tasks': 1 }],
-  );
+  return queues > 0
+    ? weighted([1, delaying], [standby, { 'reads ptk-delays': 1 }])
+    : weighted([1, untasked], [dueEntryReads(perSecond) + standby, { 'reads ptk-delays': 1 }]);
 }
 
 /**

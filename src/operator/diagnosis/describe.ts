@@ -270,21 +270,21 @@ const texts: Readonly<
     `${subject} is delayed and overdue.`,
     action
       ? 'No worker, tick or relay has published it. One pass of the relay does.'
-      : 'Check that the service that releases delayed messages is running, and read its log.',
+      : 'Neither its task nor a worker or a scheduled call has published it. Check that the service that releases delayed messages is running, and read its log.',
   ],
   'release-failed': (_, subject) => [
     `${subject} is due, and publishing it failed.`,
     'Check that its topic exists and that the service may publish to it. It is retried automatically.',
   ],
   'queue-stopped': ({ queue, queueState }) => [
-    `Queue ${shortName(queue)} is ${queueState}, so its delayed messages are not published.`,
+    `Queue ${shortName(queue)} is ${queueState}, so its delayed messages wait for a worker or a scheduled call, and may be a minute late. Handler-less ones are not published.`,
     queueState === 'missing'
       ? 'Create the queue, then repair the delayed messages.'
       : 'Resume the queue.',
   ],
   'queue-purged': (_, subject) => [
-    `${subject} is delayed and has no task, so it would never be published.`,
-    'Its queue was purged, or its publisher died before it created the task. A repair creates the missing tasks.',
+    `${subject} is delayed and has no task, so it waits for a worker or a scheduled call, and may be a minute late.`,
+    'Its queue was purged or dropped the task, or its publisher died before it created the task. A repair creates the missing tasks.',
   ],
   unpublished: ({ attempts = 0, level }, subject) => [
     `${subject} is pending in the outbox.`,

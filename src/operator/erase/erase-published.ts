@@ -180,7 +180,7 @@ export function createPublisherErasure(parts: PublisherParts, selection: Selecti
     delays: (pass: Pass) => pass.each('delays', store.scans.delays, planOfDelay),
 
     /**
-     * Without Cloud Tasks, a delayed message also has a task among the stored retries.
+     * Without Cloud Tasks, releases up to 0.7.0 stored a delayed message's task among the retries.
      * @param remove deletes the task
      */
     async planOfTask(

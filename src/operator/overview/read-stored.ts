@@ -29,7 +29,7 @@ export async function readStoredRetries(
   const owners = firsts
     .slice(0, mostOwners)
     .map((first, index) => ({ first, previous: firsts[index - 1] }))
-    // Records without a subscription are the tasks of delayed messages.
+    // Records without a subscription are delay tasks of releases up to 0.7.0, which nothing needs.
     .filter(({ first }) => first.subscription !== '');
   const largest = owners.map(() => ({ count: most, isMore: false }));
   const limit = limitWithin(storedReads / readsOfSubscription, largest, most);

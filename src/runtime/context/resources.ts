@@ -1,7 +1,6 @@
 import { schemaSettingsOf } from '../../shared/backends/google/broker.ts';
 import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
 import {
-  attemptLimitOf,
   dispatchLimitOf,
   pushConfigOf,
   pushDeadline,
@@ -318,14 +317,6 @@ export function createResources(
     const found = await lookUps.optional(label, () => tasks.getQueue(name)).catch(() => undefined);
     if (found === 'unavailable') postponed.set(label, () => checkQueue(name, parent));
     dispatchLimits.set(name, dispatchLimitOf(found));
-    const maxAttempts = attemptLimitOf(found);
-    if (maxAttempts !== undefined && !isLocal) {
-      const fix = `\`${gcloud.updateQueue(name, safeQueue.flags)}\` removes the limit`;
-      log.warn(
-        { queue: name, maxAttempts },
-        `the queue drops a task, and with it a delayed message or a wake-up, once its attempts are used up; ${fix}`,
-      );
-    }
     if (found !== 'missing') return;
     if (!mayCreate) throw missing(label, gcloud.createQueue(name, safeQueue.flags), '');
     await created(label, tasks.createQueue(parent, name), 'cloudtasks.queueAdmin');

@@ -27,7 +27,6 @@ module "toolkit" {
   settings = {
     dedup   = { DEDUP_KEY = "attribute:order-id" }
     fifo    = { FIFO_ON_POISON = "divert", FIFO_LANE_TOPIC = google_pubsub_topic.lane.name }
-    delay   = { DELAY_LEDGER = "all" }
     release = { DELAY_MAX_ATTEMPTS = "50" }
   }
 

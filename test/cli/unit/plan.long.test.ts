@@ -277,7 +277,7 @@ describe('limits', () => {
 describe('the cheapest setup', () => {
   test('must support the requested delay', () => {
     expect(plan('--via functions --delay 29d').cheapest).toContain('handler-less');
-    expect(plan('--via functions --delay 31d').cheapest).toContain('no-ledger');
+    expect(plan('--via functions --delay 31d').cheapest).toContain('later (ledger)');
   });
 
   test('is shown with its trade-offs, next to the cheapest setup without trade-offs', () => {

@@ -21,12 +21,6 @@ const comparisons = {
       'loneBareMs',
       'loneOrderedRatio',
     ],
-    [
-      '99th percentile of lateness at 200 delayed messages per second, against no ledger',
-      'latenessP99MsLedger',
-      'latenessP99Ms',
-      'latenessRatio',
-    ],
   ],
   'Messages per second': [
     [

@@ -183,7 +183,6 @@ const settingsOf = ({ store, delay, waits }: Way) => ({
   TASK_QUEUES: queues.join(','),
   ...(store === 'inbox' ? { DEDUP_MODE: 'inbox' } : store && { STORE: store }),
   ...(waits && { FIFO_HOLD_MS: '5000', FIFO_HOLD_MESSAGES: '750' }),
-  ...(delay === 'no-ledger' && { DELAY_LEDGER: 'ids' }),
   ...(delay === 'handler-less' && {
     DELAY_MODE: 'handler-less',
     RELEASE_ACCOUNT: `release@${projectId}.iam.gserviceaccount.com`,

@@ -4,26 +4,26 @@ import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
 import { busySince } from '../measure/busy.ts';
 import { quantile } from '../measure/figures.ts';
 import type { Measure } from '../measure/rounds.ts';
-import { queues, type Side, type Stack } from './stack.ts';
+import { queues, type Stack } from './stack.ts';
 
 export type Flow = {
   /**
    * Messages per second, from publishing until the last task exists. The queues are paused
    * meanwhile.
    */
-  readonly enqueue: Readonly<Record<Side, Measure>>;
+  readonly enqueue: Measure;
   /**
    * Messages per second that reach the final topic once the queues resume. Uses the tasks of the
    * preceding `enqueue`, which are all due.
    */
   readonly release: Measure;
   /** The 99th percentile of lateness, for messages that arrive and become due at a steady rate. */
-  readonly latenessP99: Readonly<Record<Side, Measure>>;
+  readonly latenessP99: Measure;
   /**
    * For each lateness round, the CPU utilization while messages were both arriving and becoming
    * due. A value near 1 means that they waited for a core.
    */
-  readonly busyShares: Readonly<Record<Side, readonly number[]>>;
+  readonly busyShares: readonly number[];
   /** The smallest lateness (publish time minus due time) of all messages so far. */
   earliestMs(): number;
 };
@@ -55,7 +55,7 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
   const delayed = new Set<string>();
   let earliestMs = Number.POSITIVE_INFINITY;
   let messages = 0;
-  const busyShares: Record<Side, number[]> = { plain: [], ledger: [] };
+  const busyShares: number[] = [];
 
   const nextMessage = (): OutgoingMessage => {
     const key = `key-${++messages}`;
@@ -98,7 +98,7 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     return latenesses;
   };
 
-  const enqueue = (side: Side) => async () => {
+  const enqueue = async () => {
     await Promise.all(queues.map((name) => tasks.pauseQueue({ name })));
     const requests = Array.from({ length: burst / perRequest }, () =>
       Array.from({ length: perRequest }, nextMessage),
@@ -106,7 +106,7 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     const startMs = performance.now();
     for (const request of requests) {
       await untilBacklog((left) => left + perRequest <= maxPushesInFlight);
-      await publish(side, request);
+      await publish(request);
     }
     await untilBacklog((left) => left === 0);
     const lastedMs = performance.now() - startMs;
@@ -123,24 +123,24 @@ export function openFlow({ pubsub, tasks, publish, backlog }: Stack): Flow {
     return (burst * 1_000) / lastedMs;
   };
 
-  const latenessP99 = (side: Side) => async () => {
+  const latenessP99 = async () => {
     const startMs = performance.now();
     const published: Promise<unknown>[] = [];
     const busy = passed(delayMs).then(busySince);
     for (let sent = 0; sent < paced; sent += pacedBatchSize) {
       await passed(Math.max(startMs + (sent * 1_000) / pacePerSecond - performance.now(), 0));
-      published.push(publish(side, Array.from({ length: pacedBatchSize }, nextMessage)));
+      published.push(publish(Array.from({ length: pacedBatchSize }, nextMessage)));
     }
-    busyShares[side].push((await busy)());
+    busyShares.push((await busy)());
     await Promise.all(published);
     await untilBacklog((released) => released >= paced);
     return quantile(await drained(), 0.99);
   };
 
   return {
-    enqueue: { plain: enqueue('plain'), ledger: enqueue('ledger') },
+    enqueue,
     release,
-    latenessP99: { plain: latenessP99('plain'), ledger: latenessP99('ledger') },
+    latenessP99,
     busyShares,
     earliestMs: () => earliestMs,
   };

@@ -2,11 +2,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import type { OutgoingMessage } from '../../../src/shared/core/message.ts';
-import {
-  type Deployed,
-  startAppEngine,
-  startFunction,
-} from '../../../test/support/processes/deployables.ts';
+import { startAppEngine, startFunction } from '../../../test/support/processes/deployables.ts';
 import { freePort } from '../../scripts/servers/processes.ts';
 import { leanClient } from '../emulator/lean-client.ts';
 import { encoderOf } from '../emulator/raw-client.ts';
@@ -23,10 +19,7 @@ export const queues = [1, 2, 3, 4].map((queue) => `${location}/queues/delay-${qu
 /** The limit per queue. All queues together allow more dispatches than one process can use. */
 const concurrentDispatches = 50;
 
-/** The two delay functions: without a ledger, and with a ledger entry for every message. */
-export const sides = ['plain', 'ledger'] as const;
-export type Side = (typeof sides)[number];
-export type Process = Side | 'appEngine' | 'emulator';
+export type Process = 'delay' | 'appEngine' | 'emulator';
 
 export type Stack = {
   readonly pubsub: PubSub;
@@ -35,15 +28,15 @@ export type Stack = {
    * Publishes directly over HTTP/2. Google's client would use a tenth of the CPU that the measured
    * processes share.
    */
-  publish(side: Side, messages: readonly OutgoingMessage[]): Promise<unknown>;
+  publish(messages: readonly OutgoingMessage[]): Promise<unknown>;
   /** The number of unacked messages in the subscriptions. */
   backlog(): Promise<number>;
   stop(): Promise<void>;
 };
 
 /**
- * Starts the emulator, a function for each side and the App Engine app, each in its own process.
- * The topics named after the sides push to the functions. Released messages wait in the
+ * Starts the emulator, the delay function and the App Engine app, each in its own process.
+ * The topic `delayed` pushes to the function. Released messages wait in the
  * subscription `final`.
  *
  * @param inspectPorts the debugger port of each process
@@ -59,12 +52,10 @@ export async function startStack(
   ]);
   const env = { ...environmentOf(emulator), FINAL_TOPIC: 'final', TASK_QUEUES: queues.join(',') };
   const envOf = (name: Process) => ({ ...env, NODE_OPTIONS: debuggable(name).join(' ') });
-  const [plain, ledger, appEngine] = await Promise.all([
-    startFunction('delay', { ...envOf('plain'), DELAY_LEDGER: 'ids' }),
-    startFunction('delay', { ...envOf('ledger'), DELAY_LEDGER: 'all' }),
+  const [delay, appEngine] = await Promise.all([
+    startFunction('delay', envOf('delay')),
     startAppEngine({ ...envOf('appEngine'), PORT: port }),
   ]);
-  const functions: Readonly<Record<Side, Deployed>> = { plain, ledger };
   const pubsub = new PubSub({
     projectId,
     apiEndpoint: emulator.addresses.pubsub,
@@ -73,24 +64,22 @@ export async function startStack(
   const tasks = cloudTasksClient(projectId, emulator.addresses.tasks);
   const [final] = await pubsub.createTopic('final');
   await final.createSubscription('final', { ackDeadlineSeconds: 600 });
-  for (const side of sides) {
-    const [source] = await pubsub.createTopic(side);
-    await source.createSubscription(side, {
-      ackDeadlineSeconds: 600,
-      pushConfig: { pushEndpoint: functions[side].url },
-    });
-  }
+  const [source] = await pubsub.createTopic('delayed');
+  await source.createSubscription('delayed', {
+    ackDeadlineSeconds: 600,
+    pushConfig: { pushEndpoint: delay.url },
+  });
   await createQueues(tasks);
   const publisher = leanClient(emulator.addresses.pubsub);
   const encode = encoderOf('@google-cloud/pubsub');
   return {
     pubsub,
     tasks,
-    publish: (side, messages) =>
+    publish: (messages) =>
       publisher.unary(
         '/google.pubsub.v1.Publisher/Publish',
         encode('google.pubsub.v1.PublishRequest', {
-          topic: `projects/${projectId}/topics/${side}`,
+          topic: `projects/${projectId}/topics/delayed`,
           messages,
         }),
       ),
@@ -103,7 +92,7 @@ export async function startStack(
       await Promise.all([
         tasks.close(),
         pubsub.close(),
-        ...[plain, ledger, appEngine].map((running) => running.kill()),
+        ...[delay, appEngine].map((running) => running.kill()),
       ]);
       await emulator.stop();
     },

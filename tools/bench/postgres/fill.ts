@@ -72,5 +72,4 @@ export async function fill(
     due_at: dueAt,
     position: '0',
   });
-  await insert('task_marks', 'missing', backlog, { entry: 'md5(n::text)', due_at: dueAt });
 }
