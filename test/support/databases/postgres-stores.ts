@@ -4,6 +4,7 @@ import { onTestFinished } from 'vitest';
 import { type PostgresOptions, postgres } from '../../../src/entry/postgres.ts';
 import type { Log } from '../../../src/shared/core/ports.ts';
 import { patientSystem } from '../time/patient-system.ts';
+import { marksInPostgres } from './old-marks.ts';
 import { schemaOf, testPool } from './postgres-schemas.ts';
 
 const silent: Log = { debug() {}, info() {}, warn() {}, error() {} };
@@ -36,6 +37,7 @@ export async function emptyStore(options: PostgresOptions = {}, pool: pg.Pool = 
 export const effectsIn = (schema: string) => ({
   write: (client: Pick<pg.PoolClient, 'query'>, id: string) =>
     client.query(`insert into ${schema}.effects values ($1)`, [id]),
+  plantMark: marksInPostgres(testPool(), schema),
   isWritten: async (id: string) =>
     (await testPool().query(`select from ${schema}.effects where id = $1`, [id])).rowCount === 1,
 });

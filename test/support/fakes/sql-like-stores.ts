@@ -180,7 +180,6 @@ export const sqlStreams = only<StreamStore<SqlTransaction>>(
 
 export const sqlDelayTransactions = only<DelayTransactions<SqlTransaction>>(
   {
-    nowMs: () => 0,
     lookWithin: (transaction, keys) =>
       Promise.all(
         keys.map(async (key) => ({
@@ -188,10 +187,9 @@ export const sqlDelayTransactions = only<DelayTransactions<SqlTransaction>>(
           stored: stored(await transaction.get<DelayRecord>(`delay/${key}`)),
         })),
       ),
-    async setWithin(transaction, record, markId) {
+    async setWithin(transaction, record) {
       await transaction.set(`delay/${ledgerKeyOf(record.id)}`, record);
-      await transaction.set(`mark/${markId}`, markId);
     },
   },
-  ['marks', 'claim', 'unmark'],
+  ['waitingWithKey'],
 );

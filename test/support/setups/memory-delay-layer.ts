@@ -15,13 +15,13 @@ import type {
 } from '../../../src/entry/index.ts';
 import { createDelays, type DelaysParts } from '../../../src/shared/delay/client.ts';
 import type { ReleaseParts } from '../../../src/shared/delay/dispatch.ts';
-import { createDelay, type DelayParts } from '../../../src/shared/delay/on-message.ts';
 import { createRelease } from '../../../src/shared/delay/release.ts';
 import { createRepair } from '../../../src/shared/delay/repair.ts';
 import { keptDeadLetters, silentLog } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
 import { memoryDelayLedger, memoryPayloadStore } from '../../../src/testing/memory-delays.ts';
 import { manualSystem } from '../time/manual-system.ts';
+import { type DelaySetup, delayOf } from './tasks-without-entry.ts';
 
 export const queues = ['projects/p/locations/l/queues/q'];
 
@@ -64,15 +64,12 @@ export const plainCalendar: Calendar = {
   },
 };
 
-/** Options under which a delayed message gets no database record unless it has an id. */
-export const unentered = { ledgerAll: false };
-
 /**
  * Sets up delayed delivery in this process, with fakes for the destination topic, the task queue,
  * the database and the clock.
  */
 export function setUpDelay(
-  given: Partial<DelayParts> = {},
+  given: DelaySetup = {},
   release: Partial<ReleaseParts> = {},
   client: Partial<DelaysParts> = {},
 ) {
@@ -119,7 +116,7 @@ export function setUpDelay(
     scheduler,
     parts,
     bodies: () => [...tasks.values()].map((task) => JSON.parse(Buffer.from(task.body).toString())),
-    delay: createDelay({ ...parts, store, ...given }),
+    delay: delayOf({ ...parts, store, ...given }),
     delays: createDelays({ ...parts, ...client }),
     repair: createRepair(parts),
     releasing,
