@@ -53,7 +53,7 @@ resource "google_cloud_tasks_queue_iam_member" "retries" {
   member   = google_service_account.deployable[each.key].member
 }
 
-# The function checks that its queue exists and never drops a task.
+# The function checks that its queue exists.
 resource "google_cloud_tasks_queue_iam_member" "retries_viewer" {
   for_each = local.retrying
 

@@ -22,6 +22,7 @@ const releasedPaths = [
 
 const leftovers = 'test/support/databases/leftovers.ts';
 const overview = 'examples/overview.mjs';
+const lowLevelDelay = 'examples/delay.ts';
 const tracingTest = 'test/examples/handlers.release.test.ts';
 
 /**
@@ -61,6 +62,16 @@ export function releasedProject() {
       '// The order, its event',
       "await ptk.subscribe('reminders', () => {});\n$&",
     ),
+  );
+  // An upgrade step: `createDelay` needs a ledger.
+  write(
+    lowLevelDelay,
+    `import { firestoreDelayLedger } from 'pubsub-toolkit/delays';
+    import { firestoreClient } from 'pubsub-toolkit/firestore';
+    ${readFileSync(join(folder, lowLevelDelay), 'utf8').replace(
+      'createDelay({',
+      '$& ledger: firestoreDelayLedger(firestoreClient(), system.clock),',
+    )}`,
   );
   // The package has the deployables only as archives.
   symlinkSync(join(root, 'dist'), join(folder, 'dist'));

@@ -101,7 +101,7 @@ export const grants: readonly Grant[] = [
     member: deployable,
     who: 'routes; dedup and fifo with stored retries',
     which: '(its own)',
-    why: 'to check that it exists and never drops a task',
+    why: 'to check that it exists',
   },
   {
     at: '. google_service_account_iam_member.retries',
@@ -315,7 +315,7 @@ export const libraryGrants: readonly Grant[] = [
     ...service,
     member: `\${var.enqueuer}`,
     which: '(its own)',
-    why: 'to check that it exists and never drops a task',
+    why: 'to check that it exists',
   },
   {
     at: 'modules/delay google_service_account_iam_member.enqueuer',

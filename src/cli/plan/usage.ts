@@ -2,7 +2,6 @@ import { endedKeepMs } from '../../shared/delay/ledger.ts';
 import { chunkBytes, packedBytes } from '../../shared/delay/payloads.ts';
 import { hopMs } from '../../shared/delay/tasks.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
-import { dayMs } from './quantities.ts';
 import { dueEntryReads, standbyReads, storedWaitCounts } from './stored-waits.ts';
 import {
   type Arrival,

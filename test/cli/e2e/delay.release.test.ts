@@ -199,7 +199,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await runDelay(['repair'])).toEqual([
       1,
       expect.stringMatching(/^queue .*\/q: missing$/),
-      'checked 1: 0 tasks recreated, 0 overdue with a task, 1 not repaired',
+      'checked 1: 0 tasks recreated, 0 overdue, 1 not repaired',
       expect.stringMatching(/^"gone": not repaired: Cloud Tasks: /),
     ]);
     expect(await runDelayJson(['repair'], { TASK_QUEUES: r })).toMatchObject([

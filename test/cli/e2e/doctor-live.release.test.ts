@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
+import { taskHeadStartMs } from '../../../src/shared/delay/decide-due.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startNode } from '../../support/processes/node-process.ts';
 import { searchSize } from '../../support/runner/seed.ts';
@@ -327,6 +328,18 @@ test('two runs at once both pass, and neither relays the outbox of the service',
   ]);
   expect(emulator.firestore.storedBytes()).toEqual(before);
   expect(await leftovers()).not.toContain(subscription('billing'));
+});
+
+test('a running worker does not hide a release URL that completes every task', async () => {
+  const { env, server, doctor } = await deploy(onTestFinished);
+  // Slower than the head start of a task, after which a worker releases a message that is due.
+  server
+    .removeAllListeners('request')
+    .on('request', (_, response) => void setTimeout(() => response.end(), 3 * taskHeadStartMs));
+  const worker = openRuntime(configOf('connect', env, { cpu: 'always' }), { log: silentLog });
+  onTestFinished(() => worker.close());
+  await worker.startBackground();
+  expect(JSON.stringify(await doctor())).toContain('completed the task without publishing');
 });
 
 test('on SIGINT it cleans up, and exits 2', async () => {

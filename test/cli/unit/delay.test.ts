@@ -134,7 +134,7 @@ describe('the output of pubsub-toolkit delay', () => {
     };
     const lines = [
       `queue ${queue}: missing`,
-      'checked 9: 4 tasks recreated, 2 overdue with a task, 0 not repaired',
+      'checked 9: 4 tasks recreated, 2 overdue, 0 not repaired',
     ];
     expect(linesOfRepair(repaired)).toEqual(lines);
     const failures = [{ id: 'a\u009b', reason: 'no\nqueue' }];

@@ -1,12 +1,5 @@
-import { FieldValue, Query } from '@google-cloud/firestore';
+import { Query } from '@google-cloud/firestore';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
-import { openToolkit } from '../../../src/connect/open.ts';
-import { silentLog } from '../../../src/testing/doubles.ts';
-import {
-  databaseOptions,
-  onFirestore,
-  onPostgres,
-} from '../../support/databases/database-under-test.ts';
 import { userData } from '../../support/databases/user-data.ts';
 import { connections, createSubscription, recorder } from '../../support/setups/connected.ts';
 
@@ -101,66 +94,18 @@ describe('a message published in a transaction', () => {
     expect(tasks()).toHaveLength(1);
   });
 
-  test('gets a task that calls its publisher’s release, whichever process creates it', async () => {
-    const dying = await withQueue.connectedAnew({
-      relay: false,
-      release: { url: 'http://127.0.0.1:9/shop', account: 'shop@example.com' },
-    });
-    await userData(dying).transaction((transaction) =>
-      dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
-    );
-    await withQueue.connected({
-      queues: [`projects/${dying.projectId}/locations/local/queues/other`],
-    });
-    await expect.poll(tasks).toMatchObject([
-      {
-        name: expect.stringContaining('/queues/ptk/'),
-        url: 'http://127.0.0.1:9/shop/tasks/release',
-      },
-    ]);
-  });
-
-  test('is reported, with the fix, by a process that has no queue to create its task', async () => {
+  test('is released without a task if its publisher has a queue and dies after the commit', async () => {
     const dying = await withQueue.connectedAnew({ relay: false });
-    const { projectId, pubsub } = dying;
-    const database = onPostgres ? databaseOptions(projectId) : { firestore: dying.firestore };
+    await createSubscription(dying, 'billing', 'orders');
     await userData(dying).transaction((transaction) =>
-      dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
+      dying.publish('orders', { key: 'a', text: 'later', delayMs: 10 }, { transaction }),
     );
-    const warn = vi.fn();
-    // This instance uses the emulator's clients, but its environment names no emulator. So it has
-    // no default Cloud Tasks queue, as on Google Cloud.
-    const other = await openToolkit(
-      { projectId, pubsub, ...database, log: { ...silentLog, warn } },
-      {},
-    );
-    try {
-      await expect
-        .poll(() => warn.mock.calls)
-        .toContainEqual([
-          {},
-          expect.stringContaining('pass queues to connect, or set TASK_QUEUES'),
-        ]);
-    } finally {
-      await other.close();
-    }
     expect(tasks()).toEqual([]);
+    const { got, handle, until } = recorder();
+    await (await withQueue.connected()).subscribe('billing', handle, { topic: 'orders' });
+    await until(1);
+    expect(got).toEqual(['later']);
   });
-
-  // 0.2.0 had no Postgres store.
-  if (onFirestore)
-    test('gets its task from a 0.2.0 marker that names no release endpoint', async () => {
-      const dying = await connectedAnew({ relay: false });
-      const { firestore: db } = dying;
-      await db.runTransaction((transaction) =>
-        dying.publish('orders', { key: 'a', text: 'a', delayMs: 3_600_000 }, { transaction }),
-      );
-      const { docs } = await db.collection('ptk-untasked').get();
-      expect(docs.map((mark) => mark.get('release'))).toEqual([{ service: '' }]);
-      await docs[0]?.ref.update({ release: FieldValue.delete() });
-      await connected();
-      await expect.poll(tasks).toMatchObject([{ url: '/tasks/release' }]);
-    });
 
   test('can be cancelled after the commit, before its task exists', async () => {
     const dying = await connectedAnew({ relay: false });

@@ -15,8 +15,6 @@ import { openRuntime } from '../../../src/runtime/open.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { onFirestore, onPostgres } from '../../support/databases/database-under-test.ts';
 import { schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
-import { storedIn } from '../../support/databases/stored-rows.ts';
-import { queueOf } from '../../support/setups/connected.ts';
 import { minute, openStage, type Stage } from '../../support/setups/incident-setup.ts';
 
 const backlogOf = ({ emulator, projectId }: Stage) =>
@@ -71,20 +69,6 @@ test("a copy holds the original's work and does its own, also after a restart", 
   expect([stage.effects, backlogOf(stage)]).toEqual([['own'], []]);
   expect(await staging.delays.get('later')).toMatchObject({ state: 'pending' });
   expect(warnings).toEqual([expect.stringContaining(`--allow-project ${stage.projectId}`)]);
-  await staging.close();
-});
-
-test('a copy creates no task in a queue of the original', async () => {
-  const stage = await openStage(30 * minute);
-  const production = await stage.service({}, { relay: false, queues: [queueOf(stage.projectId)] });
-  await store(production, 'orders', 'later', { delayMs: 60 * minute });
-  await production.close();
-  await stage.advance(minute);
-  const staging = await startStaging(stage, { queues: [queueOf('staging')] });
-  await staging.tick();
-  const { projectId } = stage;
-  const place = { projectId, ...(onFirestore && { firestore: staging.firestore }) };
-  expect(await storedIn(place as Toolkit, 'untasked').count()).toBe(1);
   await staging.close();
 });
 

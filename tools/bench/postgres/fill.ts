@@ -38,10 +38,7 @@ export async function fill(
   const dueAt = `date_trunc('second', now()) ${isDue ? '-' : '+'} interval '30 days' + n * interval '1 ms'`;
   const expiresAt = `now() + CASE WHEN ${isDue} AND n % 2 = 0 THEN interval '-1 day' ELSE interval '8 days' END`;
   const keyHash = 'left(md5(n::text), 16)';
-  const owners = [
-    ...consumers.map((name) => ({ consumer: name, subscription: name })),
-    { consumer: 'ptk-release', subscription: '' },
-  ];
+  const owners = consumers.map((name) => ({ consumer: name, subscription: name }));
   const oneOf = (names: readonly string[]) =>
     `(ARRAY['${names.join("', '")}'])[n % ${names.length} + 1]`;
   const place = (stream: string) => ({ stream, epoch: '1', seq: 'n' });
