@@ -83,16 +83,13 @@ export function firestoreDelayLedger(
   };
 }
 
-/** The estimate of Firestore's clock may lag by this much. The entries are then compared with the real one. */
-const lagMs = 1_000;
-
 export function firestoreWaitingEntries(
   db: Firestore,
   clock: Pick<Clock, 'nowMs'>,
   prefix = '',
 ): WaitingEntries {
   const delays = db.collection(`${prefix}ptk-delays`);
-  const { nowMs, asked } = storeClock(clock);
+  const { nowMs, aheadMs, asked } = storeClock(clock);
   const entriesIn = (found: QueryResult): WaitingEntry[] =>
     recordsIn<DelayRecord>(found).map(({ id, record, writtenAtMs }) => ({
       ...record,
@@ -111,10 +108,11 @@ export function firestoreWaitingEntries(
         );
       };
       if (!onlyDue) return entriesIn(await read());
-      const untilMs = nowMs() + lagMs;
-      let found = await read(untilMs);
-      // The first response shows how far this machine's clock is behind.
-      if (found.readTime.toMillis() > untilMs + lagMs) found = await read(nowMs() + lagMs);
+      // Each entry costs a read, so the query does not look ahead.
+      const assumedAheadMs = aheadMs();
+      let found = await read(nowMs());
+      // A response shows how far this machine's clock is behind.
+      if (aheadMs() > assumedAheadMs) found = await read(nowMs());
       return entriesIn(found).filter(({ dueAtMs }) => dueAtMs <= found.readTime.toMillis());
     },
     watch: ({ state, limit, after }, onNext, onError) =>
