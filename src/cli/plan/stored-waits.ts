@@ -32,5 +32,11 @@ export function standbyReads(workers: number, perSecond: number): number {
   return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
-/** The reads of the queries and listeners by which a worker finds a delayed message that is due. */
-export const dueEntryReads = (perSecond: number): number => 2 + 3 / (1 + perSecond / 4);
+/** Workers watch two states of the ledger, which costs this multiple of `standbyReads`. */
+export const ledgerStandbyFactor = 1.7;
+
+/**
+ * The reads by which a worker finds a delayed message that is due, compared with those of a lone
+ * message that has a task. Messages that are due close together share them.
+ */
+export const dueEntryReads = (perSecond: number): number => 7.5 / (1 + perSecond / 2.2) - 3;

@@ -2,7 +2,12 @@ import { endedKeepMs } from '../../shared/delay/ledger.ts';
 import { chunkBytes, packedBytes } from '../../shared/delay/payloads.ts';
 import { hopMs } from '../../shared/delay/tasks.ts';
 import { outboxOptions } from '../../shared/outbox/options.ts';
-import { dueEntryReads, standbyReads, storedWaitCounts } from './stored-waits.ts';
+import {
+  dueEntryReads,
+  ledgerStandbyFactor,
+  standbyReads,
+  storedWaitCounts,
+} from './stored-waits.ts';
 import {
   type Arrival,
   type CountedWay,
@@ -139,7 +144,7 @@ function addedByRetry(table: readonly CountedWay[], way: Way, load: Load): Count
  */
 function forFleet(delaying: Counts, { queues, workers, perSecond }: Load): Counts {
   const { taskCalls: _, dispatches: __, ...untasked } = delaying;
-  const standby = standbyReads(workers, perSecond);
+  const standby = ledgerStandbyFactor * standbyReads(workers, perSecond);
   return queues > 0
     ? weighted([1, delaying], [standby, { 'reads ptk-delays': 1 }])
     : weighted([1, untasked], [dueEntryReads(perSecond) + standby, { 'reads ptk-delays': 1 }]);

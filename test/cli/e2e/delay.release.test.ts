@@ -101,7 +101,7 @@ async function runDelayJson(args: readonly string[], more: Record<string, string
 }
 
 /** Schedules a message under `id`, due in `inMinutes` by the emulator's clock. */
-async function schedule(id: string, queue: string, inMinutes = 10): Promise<number> {
+async function schedule(id: string, queue: string, inMinutes = 10, key = id): Promise<number> {
   const delays = createDelays({
     ledger: firestoreDelayLedger(db, system.clock),
     payloads: firestorePayloadStore(db, system.clock),
@@ -114,7 +114,7 @@ async function schedule(id: string, queue: string, inMinutes = 10): Promise<numb
     log: silentLog,
   });
   const dueAtMs = time.nowMs() + inMinutes * minute;
-  await delays.schedule({ key: id, data: Buffer.from(id) }, { id, at: dueAtMs });
+  await delays.schedule({ key, data: Buffer.from(id) }, { id, at: dueAtMs });
   return dueAtMs;
 }
 
@@ -256,6 +256,17 @@ describe('pubsub-toolkit delay', () => {
     ]);
     expect(await runDelayJson(['get', 'order-19'])).toEqual([1, { outcome: 'unknown' }]);
     expect(await runDelayJson(['list', '--state', 'releasing'])).toEqual([0]);
+  });
+
+  test('cancel with the key of a waiting message fails, names its id, and changes nothing', async () => {
+    const dueAtMs = await schedule('call/1', r, 60, 'call');
+    expect(await runCommand(['delay', 'cancel', 'call', '--yes'], env)).toEqual([
+      2,
+      '',
+      expect.stringContaining('"call/1"'),
+    ]);
+    expect(await runDelayJson(['get', 'call/1'])).toMatchObject([0, { state: 'pending', dueAtMs }]);
+    await runDelay(['cancel', 'call/1']);
   });
 
   test('doctor suggests repair for an overdue message without a task, and repair delivers it', async () => {
