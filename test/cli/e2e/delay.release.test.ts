@@ -235,7 +235,7 @@ describe('pubsub-toolkit delay', () => {
     ]);
     expect(await runDelayJson(['cancel', 'nobody'])).toEqual([
       0,
-      { outcome: 'cancelled', wasKnown: false },
+      { outcome: 'unknown', wasKnown: false },
     ]);
     expect(await runDelay(['list'])).toEqual([
       0,

@@ -255,18 +255,12 @@ describe.each(variants)(
       await endsWith(stage, ['paid']);
     });
 
-    test('a publisher is killed after its commit, before the task of a delayed message', async () => {
+    test('a delayed message needs no fix if its publisher is killed after the commit', async () => {
       const stage = await openStage(3 * minute, databases);
       await stage.service({}, { relay: false });
       await diesAfterCommit(stage, { key: 'call', text: 'call', delayMs: 30 * minute });
       await stage.catchUp();
-      const told = await agreedAtPublisher(stage, 'queue-purged', 'call');
-      await fixed(
-        stage,
-        way,
-        fixesOf(stage.atPublisher, told, 'Recreate task'),
-        async () => (await findingsOf(stage.atPublisher)).length === 0,
-      );
+      expect(await findingsOf(stage.atPublisher)).toEqual([]);
       await stage.publisherFor(await stage.service());
       expect(stage.effects).toEqual([]);
       await stage.time.advance(61 * minute);
@@ -276,9 +270,10 @@ describe.each(variants)(
     test('a queue is paused, and then purged', async () => {
       const stage = await openStage(4 * minute, databases);
       const name = queueOf(stage.projectId);
-      const queues = stage.publishesOnPostgres ? { queues: [name] } : {};
-      const ptk = await stage.service({}, stage.isSeparate ? {} : queues);
-      const publisher = await stage.publisherFor(ptk, queues);
+      // A process with a relay would release the message without its task.
+      const options = { relay: false, ...(stage.publishesOnPostgres && { queues: [name] }) };
+      const ptk = await stage.service({}, stage.isSeparate ? {} : options);
+      const publisher = await stage.publisherFor(ptk, options);
       const tasks = cloudTasksClient(stage.projectId, stage.emulator.tasks.address);
       onTestFinished(() => tasks.close());
       await publisher.publish('orders', { key: 'call', text: 'call', delayMs: minute });
