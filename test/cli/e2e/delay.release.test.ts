@@ -299,7 +299,7 @@ describe('pubsub-toolkit delay', () => {
     expect(await runDelayJson(['status'])).toMatchObject([
       0,
       {
-        ledger: { pending: 0, releasing: 0, fired: 5, cancelled: 2, overdue: 0 },
+        ledger: { pending: 0, releasing: 0, fired: 5, cancelled: 3, overdue: 0 },
         lateness: { count: 5, p50Ms: sixHoursMs, p99Ms: sixHoursMs, highestMs: sixHoursMs },
       },
     ]);

@@ -51,7 +51,7 @@ describe('the toolkit refuses', () => {
   const publish = (options: unknown) => (ptk: Toolkit) =>
     ptk.publish('orders', message, options as never);
   const schedule = (when: unknown) => (ptk: Toolkit) =>
-    ptk.delays.schedule('orders', message, when as never);
+    ptk.delays.schedule('orders', { ...message, id: 'a' }, when as never);
   const reschedule = (when: unknown) => (ptk: Toolkit) =>
     ptk.delays.reschedule('id', when as never);
   test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([

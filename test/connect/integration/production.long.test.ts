@@ -37,7 +37,7 @@ test('with create: true, a publisher creates no topic, and succeeds once the sub
     () => ptk.publish('orders', message),
     () => ptk.publish('orders', { ...message, delayMs: 1 }),
     () => ptk.transaction((transaction) => ptk.publish('orders', message, { transaction })),
-    () => ptk.delays.schedule('orders', message, { everyMs: 60_000 }),
+    () => ptk.delays.schedule('orders', { ...message, id: 'a' }, { everyMs: 60_000 }),
   ])
     await expect(call()).rejects.toMatchObject({
       code: 'NOT_FOUND',

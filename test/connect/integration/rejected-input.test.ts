@@ -13,7 +13,7 @@ test.each(['googleUserId', 'Google-Campaign'])(
       () => ptk.publish('signups', message),
       () => ptk.publish('signups', { ...message, stream: 's' }),
       () => ptk.publish('signups', { ...message, delayMs: 60_000 }),
-      () => ptk.delays.schedule('signups', message, { everyMs: 60_000 }),
+      () => ptk.delays.schedule('signups', { ...message, id: 'a' }, { everyMs: 60_000 }),
       () => ptk.transaction((transaction) => ptk.publish('signups', message, { transaction })),
     ];
     for (const call of calls)

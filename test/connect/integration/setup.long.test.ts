@@ -80,7 +80,7 @@ test('a message with ptk-deliver-at from another publisher is a dead letter, and
 test('a recurrence is stored in a spelling that older versions read', async () => {
   const { recurrence } = await (await connectedAnew()).delays.schedule(
     'ticks',
-    { text: 'a' },
+    { id: 'yearly', text: 'a' },
     { cron: '@yearly' },
   );
   expect(recurrence).toEqual({ cron: '0 0 1 1 *', timeZone: 'UTC' });

@@ -70,16 +70,17 @@ const callsWith: Record<string, (ptk: Toolkit, extra: object) => unknown> = {
   topic: (ptk, extra) => ptk.topic('orders', extra),
   'topic.publish': (ptk, extra) => ptk.topic('orders').publish(1, extra),
   'topic.message': (ptk, extra) => ptk.topic('orders').message(1, extra),
-  'topic.schedule': (ptk, extra) => ptk.topic('orders').schedule(1, { ...hourly, ...extra }),
+  'topic.schedule': (ptk, extra) =>
+    ptk.topic('orders').schedule(1, { id: 'a', ...hourly, ...extra }),
   'topic.subscribe': (ptk, extra) => ptk.topic('orders').subscribe('orders', handle, extra),
   'topic.receive': (ptk, extra) => ptk.topic('orders').receive('orders', handle, extra),
   'delays.cancel': (ptk, extra) => ptk.delays.cancel('id', extra),
   'delays.get': (ptk, extra) => Reflect.apply(ptk.delays.get, undefined, ['id', extra]),
   'delays.reschedule': (ptk, extra) => ptk.delays.reschedule('id', { delayMs: 1_000, ...extra }),
   'delays.schedule': (ptk, extra) =>
-    ptk.delays.schedule('orders', message, { ...hourly, ...extra }),
+    ptk.delays.schedule('orders', { ...message, id: 'a' }, { ...hourly, ...extra }),
   'delays.schedule, in a message': (ptk, extra) =>
-    ptk.delays.schedule('orders', { ...message, ...extra }, hourly),
+    ptk.delays.schedule('orders', { ...message, id: 'a', ...extra }, hourly),
   'streams.skip': (ptk, extra) => ptk.streams.skip('orders', 's', 1, extra),
   'streams.resume': (ptk, extra) => ptk.streams.resume('orders', 's', extra),
   'streams.resumeAll': (ptk, extra) => ptk.streams.resumeAll('orders', extra),
@@ -109,7 +110,7 @@ test.each([
   [{ cron: '0 8 * * *', at: 1 }, /at does not work with cron/],
   [{ ...hourly, id: 'a' }, /no option id;.* It belongs in the message$/],
 ])('delays.schedule refuses %j', (when, text) =>
-  expectRefused((ptk) => ptk.delays.schedule('orders', message, when), text),
+  expectRefused((ptk) => ptk.delays.schedule('orders', { ...message, id: 'a' }, when), text),
 );
 
 test('delays.reschedule refuses two due times', () =>

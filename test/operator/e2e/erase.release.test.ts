@@ -56,9 +56,8 @@ test.each(['key', 'stream'] as const)(
       if (run)
         await store.records.put(id, { ...run.record, result: `["${marker}"]` }, run.version, day);
       if (by === 'stream') continue;
-      await ptk.delays.schedule('reminders', marked(marker, { key: name, id: `${name}-c` }), {
-        everyMs: 9 * day,
-      });
+      const recurring = { ...marked(marker, { key: name }), id: `${name}-c` };
+      await ptk.delays.schedule('reminders', recurring, { everyMs: 9 * day });
       // These subscriptions make the toolkit store a message that has no stream, for example as a
       // retry or a dead letter.
       await ptk.subscribe(`${name}-waits`, () => retry({ delayMs: day }), { topic: name });

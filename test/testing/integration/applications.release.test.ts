@@ -173,7 +173,7 @@ describe('what useEmulator cannot do is reported:', () => {
     const { emulator, hook, startApp, warnings } = await startedSuite();
     await provision(emulator().ptk);
     const { ptk } = await startApp();
-    await ptk.delays.schedule('orders', { key: 'daily', json: '' }, { cron: '0 0 * * *' });
+    await ptk.delays.schedule('orders', { id: 'daily', json: '' }, { cron: '0 0 * * *' });
     await hook('afterEach');
     expect(warnings).toEqual([]);
     await hook('afterEach');
