@@ -16,12 +16,13 @@ locals {
       if !contains(keys(local.settings[given.kind]), name)
     ]
   ])
+  # `DELAY_LEDGER = "ids"` has a rule of its own.
   wrong_settings = flatten([
     for input, given in local.given_settings : [
       for name, value in given.values : concat(
         [
           for choices in compact([join(", ", try(local.settings[given.kind][name].one_of, []))]) :
-          "${input}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value)
+          "${input}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value) && "${name}=${value}" != "DELAY_LEDGER=ids"
         ],
         [
           for range in try([local.settings[given.kind][name].range], []) :
