@@ -37,10 +37,10 @@ test.each(['status', 'doctor', 'dead-letters list --subscription typo'])(
   },
 );
 
-test('a cancellation of a published key warns in the JSON alone', async () => {
+test('a look-up of a waiting message by its key warns in the JSON alone', async () => {
   const ptk = await connected();
   await ptk.publish('calls', { key: 'call-1', text: 'a', delayMs: 3_600_000 });
-  const { told, printed } = await run('delay cancel call-1 --json');
+  const { told, printed } = await run('delay get call-1 --json');
   expect(told).toEqual([]);
   expect(JSON.parse(printed.join()).warnings).toEqual([expect.stringContaining('key')]);
 });
