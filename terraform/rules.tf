@@ -16,12 +16,13 @@ locals {
       if !contains(keys(local.settings[given.kind]), name)
     ]
   ])
+  # `DELAY_LEDGER = "ids"` has a rule of its own.
   wrong_settings = flatten([
     for input, given in local.given_settings : [
       for name, value in given.values : concat(
         [
           for choices in compact([join(", ", try(local.settings[given.kind][name].one_of, []))]) :
-          "${input}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value)
+          "${input}.${name} is \"${value}\"; it must be one of ${choices}." if !contains(split(", ", choices), value) && "${name}=${value}" != "DELAY_LEDGER=ids"
         ],
         [
           for range in try([local.settings[given.kind][name].range], []) :
@@ -173,7 +174,12 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = local.uses_handler || lookup(var.settings.delay, "DELAY_LEDGER", "ids") == "ids"
+      condition     = lookup(var.settings.delay, "DELAY_LEDGER", "") != "ids"
+      error_message = "settings.delay.DELAY_LEDGER is ids, but a message without a ledger entry is lost with its task. Remove DELAY_LEDGER; waiting messages are still published."
+    }
+
+    precondition {
+      condition     = local.uses_handler || lookup(var.settings.delay, "DELAY_LEDGER", "") != "all"
       error_message = "settings.delay.DELAY_LEDGER is all, but handler-less tasks do not check the ledger. Set delay.mode to handler, or omit DELAY_LEDGER."
     }
   }

@@ -4,7 +4,7 @@ import type { Counts } from './ways.ts';
 // of workers. The constants are fitted to the counts of test/cli/unit/plan-fleet.release.test.ts.
 
 /**
- * The database operations for a retry or delayed task that waits in the database: its record is
+ * The database operations for a retry that waits in the database: its record is
  * written, claimed by a worker, and deleted.
  * @param perSecond the rate of such records
  */
@@ -20,7 +20,7 @@ export function storedWaitCounts(collection: string, perSecond: number): Counts 
 }
 
 /**
- * The extra reads per stored retry or task that the other workers cause. While one worker runs the
+ * The extra reads per stored retry or delayed message that the other workers cause. While one worker runs the
  * due records, the others poll at intervals in case it fails, until no work is left.
  */
 export function standbyReads(workers: number, perSecond: number): number {
@@ -32,8 +32,11 @@ export function standbyReads(workers: number, perSecond: number): number {
   return 1 / (perSecond / checksPerSecond + 1 / checksUntilIdle) + writerChecks;
 }
 
+/** Workers watch two states of the ledger, which costs this multiple of `standbyReads`. */
+export const ledgerStandbyFactor = 1.7;
+
 /**
- * Workers also poll the records that request a task for a delayed message (`ptk-untasked`). That
- * costs this share of `standbyReads`.
+ * The reads by which a worker finds a delayed message that is due, compared with those of a lone
+ * message that has a task. Messages that are due close together share them.
  */
-export const markerStandbyShare = 0.7;
+export const dueEntryReads = (perSecond: number): number => 7.5 / (1 + perSecond / 2.2) - 3;

@@ -233,15 +233,11 @@ describe('limits', () => {
     ['--rate 10 --streams 100', 'writes a second of one document', 'ok'],
     ['--rate 2000 --early 50% --via functions', 'writes a second of parked messages', 'over'],
     ['--rate 450 --early 50%', 'writes a second of parked messages', 'near'],
-    ['--rate 240 --delay', 'writes a second of a collection indexed by time', 'near'],
-    ['--rate 260 --delay', 'writes a second of a collection indexed by time', 'over'],
-    ['--rate 180 --queues 0', 'writes a second of delays without a queue', 'over'],
     ['--rate 2000 --order', 'writes a second of parked messages', undefined],
     ['--rate 1000 --retries 30%', 'writes a second of waiting retries', 'over'],
     ['--rate 1000', 'writes a second of waiting retries', undefined],
     ['--rate 1000 --delay --via functions', 'writes a second of the ledger of delays', 'ok'],
     ['--rate 5000 --delay --via functions', 'writes a second of the ledger of delays', 'over'],
-    ['--rate 300 --queues 0', 'writes a second of delays without a queue', 'over'],
     ['--rate 300 --queues 0', 'releases a second', undefined],
     ['--rate 450 --delay', 'dispatches a second of one queue', 'near'],
     ['--rate 450 --queues 2', 'dispatches a second of one queue', 'ok'],
@@ -277,7 +273,7 @@ describe('limits', () => {
 describe('the cheapest setup', () => {
   test('must support the requested delay', () => {
     expect(plan('--via functions --delay 29d').cheapest).toContain('handler-less');
-    expect(plan('--via functions --delay 31d').cheapest).toContain('no-ledger');
+    expect(plan('--via functions --delay 31d').cheapest).toContain('later (ledger)');
   });
 
   test('is shown with its trade-offs, next to the cheapest setup without trade-offs', () => {
