@@ -6,14 +6,7 @@ import { failOwnCall, malformed } from '../shared/core/errors.ts';
 import { attribute, fullTopicName } from '../shared/core/message.ts';
 import { refuseInsideTransaction } from '../shared/core/open-transaction.ts';
 import { resolvingRollback, toleratingRollback } from '../shared/core/rolled-back.ts';
-import { withStoreTimeouts } from '../shared/core/time.ts';
-import {
-  type CheckedDelays,
-  type Delayed,
-  recurrenceOf,
-  type Schedule,
-} from '../shared/delay/client.ts';
-import { isActive, timesOf } from '../shared/delay/decide.ts';
+import { type CheckedDelays, type Delayed, recurrenceOf } from '../shared/delay/client.ts';
 import { missingScheduleId } from '../shared/delay/decide-ids.ts';
 import type { Toolkit } from './api.ts';
 import { cancelTransactionIn, checkedRecurrence, checkedState, dueTimeIn } from './options.ts';
@@ -38,28 +31,6 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transa
   const on = <T>(call: (delays: CheckedDelays) => Promise<T>): Promise<T> =>
     whileOpen(async () => call(await parts.client()));
   const dated = (delayed: Delayed) => ({ ...delayed, dueAt: new Date(delayed.dueAtMs) });
-
-  /** The waiting schedules that the same call has stored while it needed no id. */
-  const storedWithoutId = async (target: string, key: string | undefined, schedule: Schedule) => {
-    const queries = withStoreTimeouts(
-      (await runtime.store()).inspect.begin(),
-      system.clock,
-      10_000,
-    );
-    const rows =
-      key === undefined
-        ? (await queries.delaysOfTopic([target], 1_000)).rows
-        : await queries.delaysOfKey(key, 100);
-    const schedules = rows.filter(
-      (row) => row.recurrence && row.target === target && isActive(row),
-    );
-    const wanted = recurrenceOf(schedule);
-    const same = schedules.filter(
-      ({ recurrence }) => recurrence && wanted && timesOf(recurrence) === timesOf(wanted),
-    );
-    // With a key, a call for other times has replaced the schedule.
-    return key === undefined || same.length > 0 ? same : schedules;
-  };
 
   return {
     cancel: (id: string, how?: unknown) =>
@@ -105,7 +76,7 @@ function delaysOf<Transaction>(runtime: Runtime<Transaction>): DelayCalls<Transa
       const target = fullTopicName(topic, config.projectId);
       if (id === undefined)
         throw missingScheduleId(
-          await whileOpen(() => storedWithoutId(target, key, schedule)),
+          await whileOpen(() => parts.storedWithoutId(target, key, recurrenceOf(schedule))),
           defaultDelayId(topic, key ?? 'NAME'),
         );
       return on(async (delays) => {

@@ -34,7 +34,7 @@ import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { OwnWrites, WrittenDelay } from '../context/own-writes.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
-import { finishTasks, taskNotCreated } from '../delays/own-tasks.ts';
+import { finishTasks, taskNotCreated } from '../publish/own-tasks.ts';
 import { keepRejectedOf } from '../publish/rejected.ts';
 import { expirySource } from './expiry.ts';
 import { streamExpirySource } from './stream-expiry.ts';

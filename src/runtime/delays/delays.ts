@@ -5,19 +5,20 @@ import { lazy } from '../../shared/core/lazy.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { hash } from '../../shared/core/message.ts';
 import { readOptions } from '../../shared/core/options.ts';
-import type { Log, Scheduler } from '../../shared/core/ports.ts';
+import type { Log, Recurrence, Scheduler } from '../../shared/core/ports.ts';
 import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { createDelayClient } from '../../shared/delay/client.ts';
+import { schedulesLike } from '../../shared/delay/decide.ts';
 import type { ReleaseParts } from '../../shared/delay/dispatch.ts';
 import { createLedgerSource, type LedgerSource } from '../../shared/delay/due-source.ts';
 import { resolveDelayParts } from '../../shared/delay/entries.ts';
 import { type DelayLedger, noQueueOf } from '../../shared/delay/ledger.ts';
-import { leftoversSource } from '../../shared/delay/leftovers.ts';
 import { delayOptions } from '../../shared/delay/options.ts';
 import { createRelease, createReleaser } from '../../shared/delay/release.ts';
 import { createLateness } from '../../shared/delay/status.ts';
 import { type ReleaseTarget, readTask } from '../../shared/delay/tasks.ts';
 import { createDelaysWithin } from '../../shared/delay/transactional.ts';
+import { leftoversSource } from '../../shared/failures/retries/delay-leftovers.ts';
 import { withCurrentSources } from '../../shared/outbox/late-sources.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { Config } from '../config/config.ts';
@@ -252,6 +253,16 @@ export function createRuntimeDelays<Transaction>(
     release,
     /** The due work: the release of entries, and the deletion of what earlier releases have left. */
     sources,
+    /** The waiting schedules that a call may have stored while it needed no id. */
+    async storedWithoutId(target: string, key: string | undefined, wanted: Recurrence | undefined) {
+      const [{ inspect }, { options }] = await Promise.all([context.store(), services()]);
+      const queries = withStoreTimeouts(inspect.begin(), system.clock, options.storeTimeoutMs);
+      const rows =
+        key === undefined
+          ? (await queries.delaysOfTopic([target], 1_000)).rows
+          : await queries.delaysOfKey(key, 100);
+      return schedulesLike(rows, target, wanted, key !== undefined);
+    },
     /**
      * Operator commands, based on the current registry. Unlike `client`, this checks no queue and
      * starts nothing.

@@ -23,7 +23,7 @@ import type { RuntimeContext } from '../context/context.ts';
 import type { Published } from '../context/message.ts';
 import type { OwnWrites, WrittenDelay } from '../context/own-writes.ts';
 import type { Delay, Prepared } from '../context/prepare.ts';
-import { type TasksPass, taskNotCreated } from '../delays/own-tasks.ts';
+import { type TasksPass, taskNotCreated } from './own-tasks.ts';
 import { transactionLimits } from './steps.ts';
 
 export type DelayedParts<Transaction> = {

@@ -4,6 +4,7 @@ import { dueTimestampOf, type When } from '../core/due.ts';
 import { errorCodeOf, type Failure, malformed, ToolkitError, textOf } from '../core/errors.ts';
 import { checkedParts } from '../core/guards.ts';
 import { refuseIgnored } from '../core/ignored-members.ts';
+import { logFailure } from '../core/log-failure.ts';
 import { attribute, fittingKey, hash, sequenceRefOf } from '../core/message.ts';
 import { checkedText } from '../core/message-limits.ts';
 import type { Calendar, Recurrence, Stored, System } from '../core/ports.ts';
@@ -214,7 +215,12 @@ export function createDelayClient(
       return isOwing ? { kind: 'cancelled', record } : decision;
     };
     const end = await change(stored, decideAlone, generation);
-    if (cancelOwing && isOwing) return { outcome: await cancelOwing(id, generation) };
+    if (cancelOwing && isOwing) {
+      const [outcome, payload] = [await cancelOwing(id, generation), stored?.record.payload];
+      if (outcome === 'cancelled' && payload)
+        await payloads.remove(payload).catch(logFailure(log, 'warn', 'payload not removed'));
+      return { outcome };
+    }
     if (!end)
       throw new ToolkitError(
         'STORE_UNAVAILABLE',

@@ -16,7 +16,7 @@ import type { Calendar, Recurrence, Stored } from '../core/ports.ts';
 import { isLeased } from '../core/records.ts';
 import { withAttributes } from '../outbox/decide.ts';
 import { contentOf } from './attributes.ts';
-import { refuseOtherTopic } from './decide-ids.ts';
+import { type KeyedEntry, refuseOtherTopic } from './decide-ids.ts';
 import { isLater, withMessageCopy, withRescheduling } from './decide-repeats.ts';
 import {
   type DelayRecord,
@@ -173,10 +173,26 @@ export const wasScheduled = <Entry extends Pick<DelayRecord, 'target'>>(
   entry: Entry | undefined,
 ): entry is Entry => entry !== undefined && entry.target !== '';
 
-export const timesOf = (recurrence: Recurrence): string =>
+const timesOf = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
     ? String(recurrence.everyMs)
     : `${recurrence.cron} in ${recurrence.timeZone}`;
+
+/** @param hasKey a call with a key replaced the schedule of that key, even one with other times */
+export function schedulesLike(
+  entries: readonly KeyedEntry[],
+  target: string,
+  wanted: Recurrence | undefined,
+  hasKey: boolean,
+): KeyedEntry[] {
+  const schedules = entries.filter(
+    (one) => one.recurrence && one.target === target && isActive(one),
+  );
+  const same = schedules.filter(
+    ({ recurrence }) => recurrence && wanted && timesOf(recurrence) === timesOf(wanted),
+  );
+  return hasKey && same.length === 0 ? schedules : same;
+}
 
 /**
  * Whether a call requests the existing recurrence, which then keeps its timing. Otherwise a service

@@ -103,7 +103,8 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
     const { target } = record;
     const trial = Promise.withResolvers<void>();
     const first = trials.getOrInsert(target, trial.promise);
-    if (first !== trial.promise) await first;
+    // A denial comes quickly, and a pass must not wait for a topic that does not respond.
+    if (first !== trial.promise) await waitAtMost(clock, trialStallMs, first);
     const ended = (end: RunEnd) => {
       trial.resolve();
       return end;

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
-import { taskHeadStartMs } from '../../../src/shared/delay/decide-due.ts';
+import { tryParseJson } from '../../../src/shared/core/json.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { startNode } from '../../support/processes/node-process.ts';
 import { searchSize } from '../../support/runner/seed.ts';
@@ -332,14 +332,18 @@ test('two runs at once both pass, and neither relays the outbox of the service',
 
 test('a running worker does not hide a release URL that completes every task', async () => {
   const { env, server, doctor } = await deploy(onTestFinished);
-  // Slower than the head start of a task, after which a worker releases a message that is due.
-  server
-    .removeAllListeners('request')
-    .on('request', (_, response) => void setTimeout(() => response.end(), 3 * taskHeadStartMs));
+  // Until a message is due, only its task can release it.
+  const dueInMs: number[] = [];
+  server.removeAllListeners('request').on('request', async (request, response) => {
+    const { dueAtMs } = Object(tryParseJson(Buffer.concat(await request.toArray()).toString()));
+    if (dueAtMs) dueInMs.push(dueAtMs - Date.now());
+    response.end();
+  });
   const worker = openRuntime(configOf('connect', env, { cpu: 'always' }), { log: silentLog });
   onTestFinished(() => worker.close());
   await worker.startBackground();
   expect(JSON.stringify(await doctor())).toContain('completed the task without publishing');
+  expect(dueInMs[0]).toBeGreaterThan(3_600_000);
 });
 
 test('on SIGINT it cleans up, and exits 2', async () => {

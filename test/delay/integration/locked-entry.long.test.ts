@@ -1,6 +1,7 @@
 import { expect, test, vi } from 'vitest';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
+import { hangMs } from '../../support/time/until.ts';
 
 const { connectedAnew, emulator, waitingKeys } = connections();
 
@@ -18,7 +19,7 @@ test('a due message that a transaction has locked holds back no other message', 
   ]);
   await ptk.transaction(async (transaction) => {
     expect(await ptk.delays.cancel('locked', { transaction })).toBe('cancelled');
-    await vi.waitUntil(() => waitingKeys('calls').length > 0, { timeout: 20_000 });
+    await vi.waitUntil(() => waitingKeys('calls').length > 0, { timeout: hangMs });
     // The claim of the locked message has not timed out.
     expect(warn).not.toHaveBeenCalled();
   });

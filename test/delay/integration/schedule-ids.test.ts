@@ -146,9 +146,11 @@ test.each(Object.entries(publishes))(
   },
 );
 
-test('the repeat of a large message leaves no second body', async () => {
+test('neither the repeat of a large message nor its cancellation in a stream leaves a body', async () => {
   const ptk = await connectedAnew();
   for (const _ of [1, 2]) await ptk.publish('mails', { ...inAnHour, text: 'a'.repeat(200_000) });
+  await ptk.publish('mails', { ...inAnHour, id: 'b', stream: 's', text: 'b'.repeat(200_000) });
+  await ptk.delays.cancel('b');
   expect(await storedIn(ptk, 'payloads').count()).toBe(1);
 });
 

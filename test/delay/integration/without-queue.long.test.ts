@@ -259,7 +259,7 @@ describe('a delayed message whose task is lost', () => {
     await ptk.publish('calls', { key: 'a', text: 'a', delayMs: minute });
     const client = cloudTasksClient(ptk.projectId, emulator().env.CLOUD_TASKS_EMULATOR_HOST);
     onTestFinished(() => client.close());
-    await client.deleteTask({ name: tasks()[0]?.name });
+    await client.deleteTask({ name: tasks()[0]?.name ?? '' });
     return ptk;
   }
 

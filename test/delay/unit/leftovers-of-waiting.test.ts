@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
-import { leftoversSource } from '../../../src/shared/delay/leftovers.ts';
+import { leftoversSource } from '../../../src/shared/failures/retries/delay-leftovers.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 
 const [minuteMs, dayMs] = [60_000, 86_400_000];

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { ledgerKeyOf } from '../../../src/shared/delay/ledger.ts';
-import { leftoversSource } from '../../../src/shared/delay/leftovers.ts';
+import { leftoversSource } from '../../../src/shared/failures/retries/delay-leftovers.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 
 const minuteMs = 60_000;
@@ -47,7 +47,11 @@ function leftovers(marks: Map<string, number>, tasks: Map<string, number>) {
         nowMs: now(),
         record: {
           dueAtMs: tasks.get(id),
-          message: { data: Buffer.from(JSON.stringify(taskOf(id))), attributes: '{}', payload: null },
+          message: {
+            data: Buffer.from(JSON.stringify(taskOf(id))),
+            attributes: '{}',
+            payload: null,
+          },
         },
       }),
       remove: async (id: string) => tasks.delete(id),

@@ -10,8 +10,8 @@ import {
   type LedgerPageCursor,
   ledgerKeyOf,
 } from '../../delay/ledger.ts';
-import type { TaskMarks } from '../../delay/leftovers.ts';
 import type { DelayTransactions } from '../../delay/transactional.ts';
+import type { TaskMarks } from '../../failures/retries/delay-leftovers.ts';
 import type { ReadCause } from './connection/changes.ts';
 import type { Queryable } from './connection/driver.ts';
 import { storedName } from './decide.ts';

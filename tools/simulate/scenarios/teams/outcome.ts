@@ -124,8 +124,9 @@ export type Seen = {
    * failed publishes were permission denials.
    */
   readonly backedOff: Set<string>;
-  /** Every process, including those that have ended. */
+  /** Every process, including those that have ended, and the service of each process by name. */
   readonly machines: Machine[];
+  readonly serviceOf: Map<string, ServiceName>;
 };
 
 export const nothingSeen = (): Seen => ({
@@ -142,6 +143,7 @@ export const nothingSeen = (): Seen => ({
   denials: [],
   backedOff: new Set(),
   machines: [],
+  serviceOf: new Map(),
   looks: [],
   retriesNow: [],
 });

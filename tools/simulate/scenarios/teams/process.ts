@@ -34,6 +34,7 @@ export function startProcess(
   const { stores, isCompact, subscribers, maxAttempts } = plan.setup;
   const machine = world.startMachine(name, skewMs);
   seen.machines.push(machine);
+  seen.serviceOf.set(name, service);
   tell(() => `${name} begins for ${service}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
 
   let hasWarned = false;

@@ -1,14 +1,14 @@
-import { lacksRole } from '../core/denials.ts';
-import { isReadable, settledGet } from '../core/records.ts';
-import { requestTimeLimit } from '../core/time.ts';
-import type { DueSource } from '../execution/scheduling/due-source.ts';
-import { startDueWork } from '../execution/scheduling/timer-driver.ts';
-import { loadMessage } from '../failures/dead-letters/messages.ts';
-import type { RetryStore } from '../failures/retries/store.ts';
-import { isNeededByOldRelease, type OldTask } from './decide-due.ts';
-import { type DelayServices, publishPendingTombstones } from './entries.ts';
-import { ledgerKeyOf } from './ledger.ts';
-import { readTask, releaseConsumer } from './tasks.ts';
+import { lacksRole } from '../../core/denials.ts';
+import { isReadable, settledGet } from '../../core/records.ts';
+import { requestTimeLimit } from '../../core/time.ts';
+import { isNeededByOldRelease, type OldTask } from '../../delay/decide-due.ts';
+import { type DelayServices, publishPendingTombstones } from '../../delay/entries.ts';
+import { ledgerKeyOf } from '../../delay/ledger.ts';
+import { readTask, releaseConsumer } from '../../delay/tasks.ts';
+import type { DueSource } from '../../execution/scheduling/due-source.ts';
+import { startDueWork } from '../../execution/scheduling/timer-driver.ts';
+import { loadMessage } from '../dead-letters/messages.ts';
+import type { RetryStore } from './store.ts';
 
 /** The marks in `ptk-untasked`. */
 export interface TaskMarks {
