@@ -9,6 +9,7 @@ import {
   type Alarm,
   type Claimed,
   createLeasedRunner,
+  type Run,
   type RunEnd,
 } from '../execution/scheduling/leased-runner.ts';
 import type { Roster } from '../execution/scheduling/roster.ts';
@@ -57,7 +58,6 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
     stalled,
   );
   let wasAnyDenied = false;
-  let isStopped = false;
   let hasTimers = false;
   /** The first release to each topic, which shows whether this process may publish there. */
   const trials = new Map<string, Promise<void>>();
@@ -94,7 +94,7 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
       (await claiming.finally(() => stalled.delete(key)))?.() ?? { kind: 'ended' };
   };
 
-  const claim = async (key: string): Promise<Claimed> => {
+  const claim = async (key: string, run: Run): Promise<Claimed> => {
     const stored = await settledGet({ ...parts, store: ledger }, key);
     if (!stored || !isReadable(stored.record) || !isActive(stored.record)) return false;
     const { record, writtenAtMs, nowMs } = stored;
@@ -115,7 +115,7 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
     };
     try {
       const release =
-        isStopped || denials.has(target)
+        !run.scope.mayBegin() || denials.has(target)
           ? undefined
           : await claimInTime(key, stored, first === trial.promise ? endTrial : undefined);
       if (release)
@@ -128,7 +128,7 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
             .then(ended);
     } catch (error) {
       if (isHeld(error)) return async () => ended(failed(record, error));
-      trial.resolve();
+      endTrial();
       throw error;
     }
     endTrial();
@@ -139,7 +139,7 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
   const scope: Scope = {
     signal: new AbortController().signal,
     inPlace: async (work) => void (await limited(work)),
-    mayBegin: () => !isStopped,
+    mayBegin: () => hasTimers,
   };
   const { source, ended, expect } = createLeasedRunner(
     {
@@ -168,11 +168,11 @@ export function createLedgerSource(parts: LedgerSourceParts): LedgerSource {
       return source.runDue();
     },
     start() {
-      [isStopped, hasTimers] = [false, true];
+      hasTimers = true;
       const running = source.start();
       return {
         async stop() {
-          [isStopped, hasTimers] = [true, false];
+          hasTimers = false;
           await running.stop();
           await waitAtMost(clock, stopMs, ended());
         },

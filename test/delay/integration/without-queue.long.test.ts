@@ -232,6 +232,17 @@ describe('delayed messages without a queue', () => {
       },
     );
 
+    test('are published by a tick, although its first receiver has stopped the timers', async () => {
+      const ptk = await connectedAnew(onCloudRun());
+      await createSubscription(ptk, 'calls');
+      await ptk.tick();
+      await publishing(ptk);
+      await ptk.receive('shipping', () => {});
+      await advance(minute);
+      await ptk.tick();
+      expect(waitingKeys('calls')).toHaveLength(1);
+    });
+
     test.each<[string, (ptk: Toolkit) => Promise<unknown>]>([
       ['has mounted ptk.work', async (ptk) => ptk.work],
       ['has had a tick', (ptk) => ptk.tick()],
