@@ -9,12 +9,16 @@ export const exceptions = {
   claimNotWritten:
     'A claim counts as an attempt if a write of its dedup record or cursor goes wrong',
   claimInOutage: 'A claim counts as an attempt if an outage outlasts its lease',
+  claimOfCutOffProcess:
+    'A claim counts as an attempt if its process cannot write the cursor for a lease',
   redisLosesRecord: 'A message repeats if Redis loses its record',
   crashInGroup: 'A crash in a group of `commitEvery` messages counts for the first of them',
   fenceOfRepeatedTransaction: 'A transaction that is repeated after a conflict keeps its fence',
   fenceFromClock: "The fence restarts from the worker's clock if Redis loses the record",
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
+  unreadSubscription:
+    "Pub/Sub's back-off applies until a push service, or a worker of 0.7.0, has read its subscription",
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
   backOffInPreviousRelease:
     'Without `retry`, a worker of 0.7.0 does not store the back-off of a stream, so one attempt is early',
@@ -28,6 +32,8 @@ export const exceptions = {
   publishAfterCancel: 'A publisher that repeats its call after a cancellation sends a new message',
   commitAcrossRestore:
     'A message whose numbering is in transit during a restore becomes a dead letter',
+  behindErasedNumber:
+    'A rolled-back message stays parked while its predecessor, which was never published, is missing',
   recurringKey: 'A key that recurs after a confirmed restore becomes a dead letter',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',
@@ -38,11 +44,15 @@ export const exceptions = {
   conflictInPreviousRelease: 'A worker of 0.7.0 keeps no separate record of an accepted `conflict`',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
+  discardOfOneLetter: 'A discard leaves another dead letter of the same message',
+  replayTakenByPolicy: "A replay leaves out a message that Pub/Sub's dead-letter policy takes",
   skipInReplay: 'A skip ends the search for the first replayed message',
   importedLetterStays: 'An imported dead letter stays listed after its message is handled',
+  letterNotClosed: 'A dead letter stays listed if the worker that handles its message has a fault',
   letterStoredLate: 'A dead letter stays listed if a worker has a fault while it is stored',
   unrecordedEffect:
     'A message is offered for a retry if a fault has kept its effect from being recorded',
+  orderChangedByOther: 'A replay or another retry changes the order without a warning',
   streamRetryInOutage: 'The retry of a stream waits for the database',
   repeatInShadow: 'Shadow mode repeats a message',
   repeatInOutage: 'A message repeats if it runs during an outage',

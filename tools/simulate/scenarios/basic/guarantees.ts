@@ -13,7 +13,7 @@ function attemptsBy(
   { key, atMs }: Outcome['givenUp'][number],
   { runs, machines, plan }: Outcome,
 ): number {
-  const { atMs: fromMs = 0 } = plan.messages.find((sent) => sent.key === key) ?? {};
+  const { atMs: fromMs = 0, stream } = plan.messages.find((sent) => sent.key === key) ?? {};
   const stops = machines
     .flatMap((machine) => machine.stops)
     .filter((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs <= atMs);
@@ -23,10 +23,26 @@ function attemptsBy(
       one.atMs + one.forMs >= fromMs &&
       one.forMs >= (plan.setup.leaseMs * 2) / 3,
   );
+  // An outage for one process: four of its calls to the stream's cursor fail within about a lease,
+  // so it can neither renew nor release its claim.
+  const cutOff = machines.filter(({ badCalls }) => {
+    const times = badCalls
+      .flatMap((call) =>
+        call.what.includes('ptk-cursors/') && call.what.endsWith(`~${stream}`)
+          ? [call.atMs - startMs]
+          : [],
+      )
+      .filter((callMs) => callMs >= fromMs && callMs <= atMs);
+    return times.some(
+      (callMs, index) =>
+        (times[index + 3] ?? Number.POSITIVE_INFINITY) - callMs <= plan.setup.leaseMs * 1.5,
+    );
+  });
   return (
     runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length +
     excused('claimOfStoppedProcess', stops.length) +
-    excused('claimInOutage', outages.length)
+    excused('claimInOutage', outages.length) +
+    excused('claimOfCutOffProcess', cutOff.length)
   );
 }
 

@@ -171,6 +171,14 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   const [first, ...copies] = about(outcome.published, id);
   const isEarlier = (outcome.accepted.get(id) ?? never) < command.beganAtMs - 2_000;
   if (!first || !isEarlier || copies.length > 0) return false;
+  if (
+    command.kind === 'discard' &&
+    excused(
+      'discardOfOneLetter',
+      new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1,
+    )
+  )
+    return false;
   const fromMs = command.endedAtMs + effectiveMs;
   const death = about(outcome.letters, id).find(
     ({ state, atMs }) => state === 'dead' && atMs > fromMs,
@@ -215,6 +223,14 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   if (
     plan.release &&
     excused('conflictInPreviousRelease', sharingKey(outcome, id).some(isAccepted))
+  )
+    return false;
+  // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
+  if (
+    excused(
+      'replayTakenByPolicy',
+      about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs),
+    )
   )
     return false;
   // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).

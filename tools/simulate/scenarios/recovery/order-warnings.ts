@@ -1,5 +1,6 @@
+import { excused } from '../../checks/exceptions.ts';
 import { type Checked, each, together } from '../../checks/guarantee.ts';
-import { about, commandsOf, type Outcome } from './outcome.ts';
+import { about, commandsOf, covers, lettersAt, type Outcome } from './outcome.ts';
 import type { Item } from './plan.ts';
 
 const itemOf = ({ plan }: Outcome, id: string | undefined) =>
@@ -36,7 +37,20 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
       if (!item || advice?.letter?.outOfOrder) return false;
       const commit = about(outcome.effects, item.id).find((one) => one.beganAtMs > beganAtMs);
       if (!commit) return false;
+      const hasOtherCause =
+        about(lettersAt(outcome, beganAtMs), item.id).some(({ state }) => state === 'retrying') ||
+        outcome.replays.some(
+          (replay) => covers(outcome, replay, item) && replay.atMs < commit.beganAtMs,
+        ) ||
+        commandsOf(outcome, 'retry', 'redrive').some(
+          (other) =>
+            other.name !== name &&
+            other.targets.has(item.id) &&
+            other.endedAtMs > beganAtMs &&
+            other.beganAtMs < commit.beganAtMs,
+        );
       return (
+        !excused('orderChangedByOther', hasOtherCause) &&
         isOvertaken(outcome, item, commit.beganAtMs) &&
         `${name} ran ${item.id} after a newer message, without a warning`
       );

@@ -66,6 +66,7 @@ function mayStayListed(
         'importedLetterStays',
         reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
       ) ||
+      excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
       excused(
         'letterStoredLate',
         changes.some(({ atMs }) => outcome.machines.some((machine) => isAround(atMs, machine))),

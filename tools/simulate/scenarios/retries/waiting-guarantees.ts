@@ -1,3 +1,4 @@
+import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
 import { unreleasedClaimsOf } from '../../checks/attempts.ts';
 import { nameOf } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
@@ -37,14 +38,27 @@ function mayBeUnrecorded(run: Run): boolean {
   return excused('unrecordedWait', wasTroubled(machine, beganAtMs, untilMs));
 }
 
+/** Whether the process may have received the message before it could read the subscription. */
+const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
+  machine.badCalls.some(({ what, atMs }) => {
+    const sinceMs = startMs + beganAtMs - atMs;
+    const isLookUp = what.startsWith('a look-up of') && what.endsWith(`/${subscriber.name}`);
+    return isLookUp && sinceMs >= 0 && sinceMs <= lookUpPauseMs.longest + recordedMs;
+  });
+
 /** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
 function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run, next: Run): number {
   const { retry, hasNoPolicy } = run.subscriber;
   if (run.stream && !retry && losesBackOff(run, next)) return 0;
+  // A push service learns the URL for its wake-ups from its subscription.
+  const isNacked = () =>
+    nacksFailures ||
+    (nacksFailures === false && excused('unreadSubscription', mayBeUnchecked(run)));
   const isLeftToPubSub = isOfPreviousRelease(run)
-    ? !retry && (!hasNoPolicy || nacksFailures)
+    ? !retry &&
+      (!hasNoPolicy || nacksFailures || excused('unreadSubscription', mayBeUnchecked(run)))
     : // Under a dead-letter policy, each redelivery of a nacked message is an attempt.
-      !plan.setup.hidesAttempts && nacksFailures;
+      !plan.setup.hidesAttempts && isNacked();
   return isLeftToPubSub && run.stream === undefined ? 0 : backOffOf(run).leastMs;
 }
 

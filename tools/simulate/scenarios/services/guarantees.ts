@@ -4,7 +4,7 @@ import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { type Fate, fatesIn } from './message-results.ts';
-import type { Effect, Outcome } from './outcome.ts';
+import type { Effect, Numbering, Outcome } from './outcome.ts';
 import { day } from './plan.ts';
 
 const whyUnhandled = ({ name, effect, letter }: Fate): string | false =>
@@ -62,6 +62,27 @@ function ranDespiteCancel({ effects, numberings }: Outcome, id: string): boolean
   );
 }
 
+/**
+ * Such a message waits until its stream passes one that was numbered over 10 s after it (protocol
+ * 4.15). Before that, its stamp could be explained by a publisher's clock.
+ */
+function waitsForErasedNumber({ numberings }: Outcome, fate: Fate): boolean {
+  const ofEpoch = numberings.filter(
+    ({ line, epoch }) => line === fate.line && epoch === fate.epoch,
+  );
+  const before = ofEpoch.filter(({ seq }) => seq < fate.seq);
+  const isNeverPublished = ({ seq }: Numbering) =>
+    before.every((one) => one.seq !== seq || (one.isRolledBack && one.publications.length === 0));
+  return (
+    fate.isRolledBack &&
+    fate.hasArrived &&
+    !fate.effect &&
+    !fate.letter &&
+    before.some(isNeverPublished) &&
+    !ofEpoch.some((one) => !one.isRolledBack && one.atMs > fate.atMs + 10_000)
+  );
+}
+
 export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Between separate databases, each message is handled once',
@@ -112,13 +133,24 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(
         fatesIn(outcome).filter(({ isRolledBack, hasArrived }) => isRolledBack && hasArrived),
-        (fate) => !fate.letter && whyUnhandled(fate),
+        (fate) =>
+          !fate.letter &&
+          !excused('behindErasedNumber', waitsForErasedNumber(outcome, fate)) &&
+          whyUnhandled(fate),
       ),
   },
   {
     row: 'No stream stays blocked, and no message stays parked',
-    check: ({ left }) =>
-      each(Object.entries(left), ([what, count]) => count > 0 && `${count} ${what} are left`),
+    check(outcome) {
+      const waiting = fatesIn(outcome).filter((fate) => waitsForErasedNumber(outcome, fate));
+      return each(
+        Object.entries(outcome.left),
+        ([what, count]) =>
+          count >
+            (what === 'parked messages' ? excused('behindErasedNumber', waiting.length) : 0) &&
+          `${count} ${what} are left`,
+      );
+    },
   },
   {
     row: 'With `streamRetentionDays`, idle streams expire and unfinished ones do not',
