@@ -2,8 +2,30 @@ import { mayRepeat } from '../../checks/allowed-repeats.ts';
 import { excused } from '../../checks/exceptions.ts';
 import { each, type SimulatedPromise } from '../../checks/guarantee.ts';
 import { releasePromise } from '../../checks/releases.ts';
-import { type Bill, bookOf, type Outcome } from './outcome.ts';
+import { lateMs } from '../../engine/machine.ts';
+import { type Bill, bookOf, type Effect, type Outcome, type Run } from './outcome.ts';
 import { minute, startMs } from './plan.ts';
+
+/**
+ * Whether an operator may have taken the stream by force from the handler run of this effect. That
+ * run notices only when it renews its lease.
+ */
+const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boolean =>
+  commands.some(
+    (one) =>
+      one.force &&
+      one.stream === stream &&
+      one.atMs <= atMs &&
+      atMs <= one.untilMs + lateMs + plan.setup.leaseMs,
+  );
+
+const wasRevived = ({ key, stream }: Bill, { commands, givenUp }: Outcome): boolean =>
+  commands.some(
+    (one) =>
+      one.kind === 'reset' &&
+      one.stream === stream &&
+      givenUp.some((dead) => dead.key === key && dead.atMs <= one.untilMs),
+  );
 
 /**
  * How many attempts a message may have used by a given time: its handler runs, plus each process
@@ -190,8 +212,19 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       for (const bill of plan.setup.reads ? bills : [])
         if (bill.stream !== undefined && !books.get(bookOf(bill))?.includes(bill.seq))
           broken.push(`${bill.key}, number ${bill.seq}, is missing in the book of ${bill.stream}`);
+      // An operator who moves a stream back to before a dead letter lets that message run late.
+      const revived = bills.filter((bill) =>
+        excused('resetBeforeDeadLetter', wasRevived(bill, outcome)),
+      );
+      const inOrder = (book: string, seq: number) =>
+        !revived.some((bill) => bookOf(bill) === book && bill.seq === seq);
       for (const [stream, numbers] of books)
-        if (numbers.some((seq, index) => seq <= (numbers[index - 1] ?? 0)))
+        if (
+          new Set(numbers).size < numbers.length ||
+          numbers
+            .filter((seq) => inOrder(stream, seq))
+            .some((seq, index, all) => seq <= (all[index - 1] ?? 0))
+        )
           broken.push(`the book of ${stream} has ${numbers.join(', ')}`);
       return { tests: numbered.length + [...books.values()].flat().length, broken };
     },
@@ -242,11 +275,22 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
     check(outcome) {
       const { runs, failovers } = outcome;
       const { setup } = outcome.plan;
+      // The messages of a transaction share the fence of its claim, which a forced command can take.
+      const isOfTakenClaim = (run: Run, index: number) =>
+        wasForced({ ...run, atMs: run.beganAtMs }, outcome) &&
+        runs
+          .slice(0, index)
+          .some(({ machine, fence }) => machine === run.machine && fence === run.fence);
       // After Redis has lost a record, the fencing token restarts from the worker's clock, which
       // may be a minute behind.
       const isRestartedFence = (fence: number) =>
         setup.store === 'redis' && failovers.length > 0 && fence >= (startMs - minute) * 1_000;
-      const fenced = byMessage(runs.filter((run) => run.fence !== undefined));
+      const fenced = byMessage(
+        runs.filter(
+          (run, index) =>
+            run.fence !== undefined && !excused('fenceOfTakenClaim', isOfTakenClaim(run, index)),
+        ),
+      );
       const pairs = fenced.flatMap((same) =>
         same.slice(1).map((run, index) => {
           const { fence: before = 0, machine, attempt } = same[index] ?? {};

@@ -87,6 +87,19 @@ const isKeyHandled = (outcome: Outcome, id: string, byMs: number): boolean =>
     (commit) => commit.atMs <= byMs && sharingKey(outcome, id).includes(commit.id),
   );
 
+/** A redrive that finishes an interrupted redrive does not send its message twice (docs/internals/verification.md). */
+const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string): boolean =>
+  command.kind === 'redrive' &&
+  commandsOf(outcome, 'redrive').some(
+    ({ end, beganAtMs }) =>
+      end !== 'done' &&
+      beganAtMs < command.beganAtMs &&
+      about(outcome.published, id).some(
+        ({ atMs, seq }) => seq > 0 && atMs > beganAtMs && atMs < command.beganAtMs,
+      ) &&
+      attemptsSince(outcome, id, beganAtMs).length > 0,
+  );
+
 /** While a command is slow, another command may hold the dead letter and then leave it as it was. */
 function releaseBy({ endedAtMs }: Command, changes: readonly LetterChange[]): number {
   const isGivenBack = ({ state, letterId }: LetterChange, index: number) => {
@@ -108,6 +121,7 @@ function endOfRetry(changes: readonly LetterChange[], released: number): LetterC
 
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
+  if (excused('interruptedRedrive', finishesEarlierRedrive(outcome, command, id))) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
@@ -144,6 +158,8 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     !isCalm(outcome.plan)
   )
     return false;
+  // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/reference/failures.md).
+  if (excused('retryTakenByPolicy', death?.reason === 'deliveries')) return false;
   return `${id} got no attempt${death ? ` before it became a dead letter again (${death.reason})` : ''}`;
 };
 
