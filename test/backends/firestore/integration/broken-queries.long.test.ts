@@ -171,7 +171,7 @@ describe.each(clients)('with %s', (client) => {
 
   test('every transaction ends or reports the fault if its first read breaks midway', async () => {
     const { store, breakAt } = await open(client);
-    const reading = 7;
+    const reading = 8;
     const stop = breakAt(({ call, sent }) => call < reading && sent === 1);
     expect(otherErrorsIn(await settle(transactions(store)))).toEqual([]);
     expect(stop()).toBe(reading);

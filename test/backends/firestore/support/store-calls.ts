@@ -8,7 +8,7 @@ import { groupOrderOf } from '../../../../src/shared/backends/firestore/dead-let
 import { orderOf, retryOrderOf } from '../../../../src/shared/backends/firestore/due-order.ts';
 import type { Queries } from '../../../../src/shared/backends/store/inspection.ts';
 import type { Store } from '../../../../src/shared/backends/store/store.ts';
-import { hash } from '../../../../src/shared/core/message.ts';
+import { hash, keyHashOf } from '../../../../src/shared/core/message.ts';
 import type { RecordStore, Revised } from '../../../../src/shared/core/ports.ts';
 import { payloadRef } from '../../../../src/shared/delay/payloads.ts';
 import { freshCursor } from '../../../../src/shared/fifo/cursor.ts';
@@ -53,6 +53,7 @@ export function* documents(): Generator<Planted> {
         deadAt: at,
         groupOrder: groupOrderOf(group, atMs),
       },
+      [`delays/twin${n}`]: { v: 1, state: 'fired', key: 'twin', keyHash: keyHashOf('twin') },
       [`untasked/m${n}`]: { entry: delayKeys[0], dueAt: at, attempts: 0 },
       [`payloads/payload~${n}`]: { bytes: Buffer.from('x'), sha256: payload.sha256, of: 4 },
       [`consumers/c${n}`]: {},
@@ -207,7 +208,7 @@ export const reads = (store: Store<Transaction>): Calls => ({
     look: [hash('call-0')],
     inState: ['pending', limit],
     count: ['pending'],
-    waitingWithKey: ['k0'],
+    waitingWithKey: ['delayed-0'],
   }),
   ...callsOf('waitingDelays', store.waitingDelays, { nowMs: [], list: [pendingDelays, true] }),
   ...callsOf('taskMarks', store.taskMarks, { due: [nowMs, limit] }),
@@ -328,7 +329,7 @@ export function transactions(store: Store<Transaction>): Calls {
     'streams.setWithin': within((own) => streams.setWithin(own, '~new', entry)),
     'streams.unload': () => streams.unload?.('compact-0', 0),
     'delayTransactions.lookWithin': within((own) => delays.lookWithin(own, delayKeys)),
-    'delayTransactions.waitingWithKey': within((own) => delays.waitingWithKey(own, 'k0')),
+    'delayTransactions.waitingWithKey': within((own) => delays.waitingWithKey(own, 'twin')),
     'delayTransactions.setWithin': within((own) => delays.setWithin(own, record as never)),
     'batchTransactions.transact': () =>
       store.batchTransactions.transact(dedupKeys, async () => undefined, 1),

@@ -7,6 +7,7 @@ import { knownAtMs } from './commits.ts';
 import {
   about,
   type Commit,
+  commandsOf,
   covers,
   type Look,
   lettersAt,
@@ -60,11 +61,16 @@ function mayStayListed(
   const isAround = (atMs: number, machine: Machine) =>
     wasTroubled(machine, atMs - callsMs, atMs + callsMs) ||
     machine.thaws.some((thawMs) => Math.abs(thawMs - startMs - atMs) <= callsMs);
+  // An import looks whether the message is handled before it stores the dead letter.
+  const checkedAtMs = (storedAtMs: number) =>
+    commandsOf(outcome, 'import').find(
+      ({ beganAtMs, endedAtMs }) => beganAtMs <= storedAtMs && storedAtMs <= endedAtMs,
+    )?.beganAtMs ?? storedAtMs;
   return commitsBy(outcome, id, look.atMs).some(
     (commit) =>
       excused(
         'importedLetterStays',
-        reason === 'deliveries' && changes.some(({ atMs }) => atMs <= commit.atMs),
+        reason === 'deliveries' && changes.some(({ atMs }) => checkedAtMs(atMs) <= commit.atMs),
       ) ||
       excused('letterNotClosed', isAround(commit.atMs, commit.machine)) ||
       excused(
