@@ -29,7 +29,8 @@ export function repairIfRolledBack(
 
 /**
  * The upgrade step of a mixed run: 0.7.0 releases an entry of the current version only by its task,
- * so an operator repairs one that is overdue. An entry of 0.7.0 causes no repair.
+ * so an operator repairs one that is overdue. An entry of 0.7.0 causes a repair only if the current
+ * version has failed to release it, because 0.7.0 then no longer creates its missing task.
  */
 export function repairAfterRollback(
   { documents, all, time, tell }: Stage,
@@ -47,8 +48,8 @@ export function repairAfterRollback(
     repair(entry);
   };
   documents.onCommit('ptk-delays', () => {
-    for (const { id, incarnation, generation, dueAt } of active()) {
-      const name = `${id} ${incarnation} ${generation}`;
+    for (const { id, incarnation, generation, dueAt, failure } of active()) {
+      const name = `${id} ${incarnation} ${generation} ${Boolean(failure)}`;
       if (generations.has(name)) continue;
       generations.add(name);
       const isWriter = ({ writes }: Machine) =>

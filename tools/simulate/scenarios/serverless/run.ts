@@ -1,9 +1,10 @@
 import { basename } from 'node:path';
 import { attribute } from '../../../../src/shared/core/message.ts';
+import { isActive } from '../../../../src/shared/delay/decide.ts';
 import { wakeUpOf } from '../../../../src/shared/delay/decide-wake-ups.ts';
 import type { DeadLetterRecord } from '../../../../src/shared/failures/dead-letters/store.ts';
 import { watchEffects } from '../../checks/exactly-once.ts';
-import { taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
+import { type StoredEntry, taskLossOf, waitingIn, watchWaits } from '../../checks/releases.ts';
 import { createStage } from '../../engine/environment.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
 import { untilDone } from '../../engine/retry-until-done.ts';
@@ -188,6 +189,9 @@ async function runToEnd(world: World): Promise<void> {
     const runs = seen.runs.length;
     const dueMs = [
       ...seen.runs.map(({ untilMs = 0 }) => untilMs),
+      ...world
+        .all<StoredEntry>('ptk-delays')
+        .flatMap((entry) => (isActive(entry) ? entry.dueAt.toMillis() - startMs : [])),
       ...queue.created.flatMap((task) =>
         isWakeUp(task) && task.scheduledForMs - task.createdAtMs < stuckMs / 2
           ? []

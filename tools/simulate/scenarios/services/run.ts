@@ -1,6 +1,7 @@
 import type { ReleaseTarget } from '../../../../src/shared/delay/tasks.ts';
 import type { Cursor } from '../../../../src/shared/fifo/cursor.ts';
 import type { Counter, Entry } from '../../../../src/shared/outbox/decide.ts';
+import { waitingIn } from '../../checks/releases.ts';
 import { createStage, type Stage } from '../../engine/environment.ts';
 import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
@@ -54,6 +55,7 @@ function leftIn({ plan, seen, databases, broker, queue, sinceMs }: World) {
     'commands to give': Number(sinceMs() <= (plan.setup.restore?.followUpAtMs ?? 0)),
     deliveries: broker.waiting(),
     tasks: queue.waiting(),
+    'delayed messages': waitingIn({ all }),
     'parked messages': all('ptk-parked').length,
     'blocked streams': all<Cursor>('ptk-cursors').filter(({ blocked }) => blocked).length,
     'messages in the outbox': all<Entry>('ptk-outbox').filter(({ state }) => state === 'pending')
