@@ -2,6 +2,7 @@ import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
 import type { Wait } from '../../checks/releases.ts';
 import type { Machine } from '../../engine/machine.ts';
 import type { CreatedTask } from '../../fakes/cloud-tasks.ts';
+import type { ServiceName } from './names.ts';
 import type { Item, Plan, Publishing, Subscriber } from './plan.ts';
 
 /** A call of a handler. Times count from the start of the run. */
