@@ -170,7 +170,9 @@ function ofStream(facts: StreamFacts): Finding {
         : ofUnseenHead(facts, epoch, seq);
   if (!absent) return { cause: 'unknown', level: 'ok', isStream: true };
   const hasNewerEpoch = cursor?.record.blocked?.untilMs !== undefined;
-  return withReplay({ sequence: seq, epoch, ...absent, hasNewerEpoch }, facts);
+  const wasTried =
+    cursor !== undefined && hasBegun(cursor.record) && triedOf(cursor.record) !== undefined;
+  return withReplay({ sequence: seq, epoch, ...absent, hasNewerEpoch, wasTried }, facts);
 }
 
 /**

@@ -26,6 +26,8 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   /** The next attempt is long overdue. */
   readonly isStalled?: boolean;
   readonly isRepublished?: boolean;
+  /** A run has claimed the missing message, so the stream waits for a redelivery. */
+  readonly wasTried?: boolean;
   /** Skip is withheld, because a delay cannot be ruled out. */
   readonly mayBeDelayed?: boolean | undefined;
   /** The newer epoch is not that of a counter in this database. */
@@ -51,6 +53,7 @@ export function described(finding: Finding): Diagnosis {
     isUnmatched,
     isStalled,
     isRepublished,
+    wasTried,
     mayBeDelayed,
     mayBeOtherOrigin,
     hasNewerEpoch,
@@ -98,6 +101,10 @@ const afterRestore =
   'Messages of a newer epoch also wait. If the publisher’s database was restored, the missing message may be erased: run pubsub-toolkit restored on this database.';
 const stalled =
   'The next attempt is overdue: check that the service is running, and look for the message among the dead letters.';
+const notRedelivered = (subject: string) => [
+  `${subject} was delivered before, and has not been delivered again.`,
+  'Its handler may have run.',
+];
 const skipping = ({ action, mayBeDelayed }: Finding) =>
   mayBeDelayed
     ? 'It may be a delayed message, so skip is not offered: look for it with delay list, and force a skip only if you know that it is lost.'
@@ -295,11 +302,11 @@ const texts: Readonly<
         ? 'No relay has published it. One pass of the relay does.'
         : 'A relay publishes it shortly.'),
   ],
-  undelivered: ({ isPublisherUnseen, predates }, subject) =>
+  undelivered: ({ isPublisherUnseen, predates, wasTried }, subject) =>
     predates
       ? predatedTexts(predates)
       : [
-          `${subject} has not been delivered yet.`,
+          ...(wasTried ? notRedelivered(subject) : [`${subject} has not been delivered yet.`]),
           'It may be in the backlog of the subscription.',
           isPublisherUnseen && `${outOfSight}.`,
         ],
@@ -329,7 +336,9 @@ const texts: Readonly<
     'Check that the service is running. A push service or a function needs a scheduled tick or sweep.',
   ],
   'not-delivered': (finding, subject) => [
-    `${subject} was published and has not been delivered, although later messages have.`,
+    ...(finding.wasTried
+      ? notRedelivered(subject)
+      : [`${subject} was published and has not been delivered, although later messages have.`]),
     finding.isRepublished
       ? 'A sweep publishes it again.'
       : 'Check the backlog of the subscription and its dead-letter topic.',

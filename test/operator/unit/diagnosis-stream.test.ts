@@ -605,3 +605,25 @@ describe('a stream of a paused subscription', () => {
     });
   });
 });
+
+describe('a message that Pub/Sub must deliver again, because its run did not commit', () => {
+  const released = { started: 4, tried: { seq: 4, sinceMs: ago(21) } };
+
+  test.each([
+    ['within the gap timeout', 'undelivered', { cursor: at3(released, 1), entry: entry() }],
+    ['without later messages', 'undelivered', { cursor: at3(released), lowest: undefined }],
+    ['after the gap timeout', 'not-delivered', { cursor: at3(released), entry: entry() }],
+    ['from another database', 'not-delivered', { cursor: at3(released), ...elsewhere }],
+  ])('is said to have been delivered before, %s', (_, cause, facts) => {
+    expect(diagnosisOf(facts)).toMatchObject({
+      cause,
+      summary: 'Sequence number 4 was delivered before, and has not been delivered again.',
+      advice: expect.stringContaining('Its handler may have run.'),
+    });
+  });
+
+  test('is not confused with a message before a later one that has run', () => {
+    const cursor = at3({ started: 7, tried: { seq: 7, sinceMs: ago(21) } });
+    expect(diagnosisOf({ cursor, entry: entry() }).summary).not.toContain('delivered before');
+  });
+});

@@ -36,6 +36,10 @@ const isDue = ({ diagnosis: { dueAtMs }, atMs }: Look) =>
 const isStraggler = (outcome: Outcome, look: Look) =>
   copiesOf(outcome, look).some(({ id }) => id === outcome.plan.straggler?.id);
 
+/** Whether the diagnosis says that the message was never delivered, although its handler has run. */
+const deniesRun = (look: Look) =>
+  runsOf(look).length > 0 && !look.diagnosis.summary.includes('was delivered before');
+
 /** A delivery to a frozen or killed process leaves no record. */
 const wasUnheard = (outcome: Outcome, look: Look) =>
   excused(
@@ -87,7 +91,7 @@ const truths: Partial<Record<Cause, (outcome: Outcome, look: Look) => boolean>> 
   // No operator releases a message early.
   releasing: (outcome, look) => isDue(look) || hasBeenTroubled(outcome, look),
   'not-delivered': (outcome, look) =>
-    (runsOf(look).length === 0 && (isStraggler(outcome, look) || wasUnheard(outcome, look))) ||
+    (!deniesRun(look) && (isStraggler(outcome, look) || wasUnheard(outcome, look))) ||
     isNeverTaken(outcome, look),
   'never-published': (outcome, look) => copiesOf(outcome, look).length === 0,
   // No plan has a topic that refuses a message, a paused queue or a new counter.
