@@ -13,6 +13,7 @@ export const exceptions = {
     'A claim counts as an attempt if its process cannot write the cursor for a lease',
   redisLosesRecord: 'A message repeats if Redis loses its record',
   resetBeforeDeadLetter: 'A dead letter runs late if an operator moves its stream back',
+  effectAfterForce: 'A handler that `--force` interrupts has its effect after later messages',
   crashInGroup: 'A crash in a group of `commitEvery` messages counts for the first of them',
   fenceOfTakenClaim: 'A transaction whose stream `--force` has taken keeps its fence',
   fenceOfRepeatedTransaction: 'A transaction that is repeated after a conflict keeps its fence',

@@ -19,6 +19,17 @@ const wasForced = ({ stream, atMs }: Effect, { commands, plan }: Outcome): boole
       atMs <= one.untilMs + lateMs + plan.setup.leaseMs,
   );
 
+/** Whether a forced command took the stream while the handler of this effect was running. */
+const wasInterrupted = (effect: Effect, outcome: Outcome): boolean =>
+  outcome.commands.some(
+    (one) =>
+      one.force &&
+      one.isDone &&
+      one.stream === effect.stream &&
+      effect.beganAtMs <= one.untilMs &&
+      one.atMs <= effect.atMs,
+  );
+
 const wasRevived = ({ key, stream }: Bill, { commands, givenUp }: Outcome): boolean =>
   commands.some(
     (one) =>
@@ -202,7 +213,11 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         for (const run of runs) {
           // A repeated message may run out of order.
           const isRepeated = runs.find((one) => one.key === run.key) !== run;
-          if (run.seq < highest && !isRepeated)
+          if (
+            run.seq < highest &&
+            !isRepeated &&
+            !excused('effectAfterForce', wasInterrupted(run, outcome))
+          )
             broken.push(
               `${run.key}, number ${run.seq} of ${run.stream}, was billed after number ${highest}`,
             );
