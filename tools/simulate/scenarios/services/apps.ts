@@ -57,6 +57,10 @@ const publisherOf = (world: World, service: ServiceName, machine: Machine): Publ
     if (messages.some((one) => sinceMs() < (items.get(bodyOf(one) ?? '')?.unpublishedUntilMs ?? 0)))
       throw new machine.library.ToolkitError('SERVICE_UNAVAILABLE', 'no answer');
     const from = broker.log.length;
+    const call = machine.badCalls.find(
+      ({ what, arrivesAtMs }) => what === 'a call of publish' && arrivesAtMs === world.time.nowMs(),
+    );
+    const sentAtMs = sinceMs() - (call ? call.arrivesAtMs - call.atMs : 0);
     const published = broker.publisher.publish(
       fullTopicName(topic, projectId),
       messages.map((message) => asStored(world.plan.setup, message)),
@@ -73,7 +77,7 @@ const publisherOf = (world: World, service: ServiceName, machine: Machine): Publ
           `${stream} ${epoch} ${seq}` ===
             `${attributes[attribute.stream]} ${attributes[attribute.epoch]} ${attributes[attribute.sequence]}`,
       );
-      numberings.at(-1)?.publications.push({ atMs: sinceMs(), isTombstone, takenBy });
+      numberings.at(-1)?.publications.push({ atMs: sinceMs(), sentAtMs, isTombstone, takenBy });
     }
     return published;
   },

@@ -39,6 +39,17 @@ function crossesRestore({ plan }: Outcome, numbering: Numbering, letter: Letter 
   return excused('commitAcrossRestore', isInTransit && letter?.reason === 'sequenceReused');
 }
 
+/**
+ * Whether the message was in the topic before the subscription existed, and the subscription got
+ * only duplicates from earlier calls that were still in transit.
+ */
+function isStrayDuplicate({ publications }: Numbering, { name }: Subscriber): boolean {
+  const taken = publications.filter(({ takenBy }) => takenBy.has(subscriptionPath(name)));
+  return publications.some((missed) =>
+    taken.every(({ sentAtMs, atMs }) => sentAtMs <= missed.atMs && missed.atMs < atMs),
+  );
+}
+
 function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber): Fate {
   const { item, publications, stream, epoch, seq, isRolledBack } = numbering;
   const turn = outcome.effects.findIndex(
@@ -63,7 +74,9 @@ function fateOf(outcome: Outcome, numbering: Numbering, subscriber: Subscriber):
     );
   const mayBeUnhandled =
     !effect && (isExempt(outcome, numbering, letter) || crossesRestore(outcome, numbering, letter));
-  const predates = !hasArrived && publications.length > 0 && subscriber.late !== undefined;
+  const isMissed =
+    !hasArrived || (letter?.reason === 'beforeStart' && isStrayDuplicate(numbering, subscriber));
+  const predates = isMissed && publications.length > 0 && subscriber.late !== undefined;
   return {
     ...numbering,
     name: `${item.id} in ${subscriber.name}`,

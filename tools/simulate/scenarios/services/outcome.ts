@@ -24,6 +24,8 @@ export type Numbering = {
   /** Each time that the message, or its tombstone, reached the topic. */
   readonly publications: {
     readonly atMs: number;
+    /** When its publisher sent the call, if that call failed or was slow. Otherwise `atMs`. */
+    readonly sentAtMs: number;
     readonly isTombstone: boolean;
     readonly takenBy: ReadonlySet<string>;
   }[];
