@@ -313,6 +313,24 @@ describe('a stream message that has used all its attempts', () => {
     },
   );
 
+  test('leaves no dead letter if a tombstone replaces it after its last attempt', async () => {
+    const { system, process, cursor, parked } = parking();
+    const deadLetters = {
+      publish: vi.fn().mockRejectedValueOnce(new Error('unavailable')).mockResolvedValue([]),
+    };
+    const retry = { attempts: 1, minMs: 30_000, maxMs: 30_000 };
+    const handle = failing(1);
+    const options = { maxAttempts: 1 };
+    const deliver = process({ deadLetters, onPoison: 'deadLetter', retry, options })(handle);
+    for (const seq of [1, 2]) await deliver(numbered(seq), context());
+    expect(await cursor()).toMatchObject({ last: 0, attempts: 1 });
+    await system.time.advance(retry.maxMs);
+    const verdict = await deliver(numbered(1, { 'ptk-tombstone': 'erased' }), context());
+    expect(deadLetters.publish).toHaveBeenCalledTimes(1);
+    expect([verdict, handle.runs, parked()]).toEqual([ack('tombstone'), [1, 2], []]);
+    expect(await cursor()).toMatchObject({ last: 2, attempts: 0, blocked: null });
+  });
+
   test('is dead-lettered if the divert topic rejects it, and the stream stays diverted', async () => {
     const { process, cursor, deadLetters } = parking();
     const publisher = recordingPublisher();

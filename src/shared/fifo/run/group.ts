@@ -86,7 +86,8 @@ export async function performGroup(
   const perform = async (item: StreamItem, state: HeadState): Promise<SequenceEnd | undefined> => {
     const isEmpty = isPlaceholder(group, item);
     const head = { ...(isEmpty ? asTombstone(item) : item), ...state, lease: group.lease };
-    if (!mayRun(layer, state)) return endWithoutHandler(layer, head);
+    // A placeholder needs no attempt, so it passes even if the message that it replaces has none left.
+    if (isEmpty ? isDiverted(state) : !mayRun(layer, state)) return endWithoutHandler(layer, head);
     const outcome = isEmpty ? outcomeOf(ack('tombstone')) : await run(item);
     return outcome?.kind === 'done'
       ? { kind: 'passes', verdict: outcome.verdict, blocked: state.blocked }
