@@ -430,8 +430,9 @@ export function documentsClient(
       });
     const transaction = {
       ...writing(writes),
-      /** For the simulator's checks; Firestore's client has no such member. */
+      /** For the simulator's checks; Firestore's client has neither of these two members. */
       beganAtMs: documents.now().toMillis(),
+      isRolledBack: false,
       _writeBatch: {
         get isEmpty() {
           return writes.length === 0;
@@ -450,6 +451,7 @@ export function documentsClient(
       async rollback() {},
     };
     const result = await work(transaction).catch(async (error: unknown) => {
+      transaction.isRolledBack = true;
       await transaction.rollback();
       throw error;
     });

@@ -11,6 +11,7 @@ import {
   letterOf,
   type Outcome,
   type Run,
+  wasAbandoned,
 } from './outcome.ts';
 import { limitOf } from './policy.ts';
 import { mayLackLimit } from './waiting-guarantees.ts';
@@ -132,8 +133,11 @@ export const hazardPromises: readonly SimulatedPromise<Outcome>[] = [
     check: (outcome) =>
       each(
         outcome.runs.filter(
-          ({ subscriber, end = 'crashed' }) =>
-            subscriber.retry?.attempts === 1 && end === 'crashed',
+          (run) =>
+            run.subscriber.retry?.attempts === 1 &&
+            wasCutOff(run) &&
+            // A batch of several messages runs again after a shutdown.
+            !(run.call.length > 1 && wasAbandoned(run)),
         ),
         (run) =>
           outcome.runs.findLast(isOf(run)) !== run &&

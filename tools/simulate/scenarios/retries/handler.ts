@@ -240,6 +240,7 @@ export function handlerOf(
         machine,
         beganAtMs: sinceMs(),
         transactionAtMs,
+        isRolledBack: () => Reflect.get(given.transaction ?? {}, 'isRolledBack') === true,
         call,
       });
     }

@@ -22,6 +22,8 @@ export type Run = Delivery & {
    * example under a rate limit.
    */
   readonly transactionAtMs: number | undefined;
+  /** Whether the run has a transaction that its process has rolled back. */
+  readonly isRolledBack: () => boolean;
   /** All runs of the same handler call, in batch order. */
   readonly call: readonly Run[];
   /** `split`: its batch failed. `waits`: its call returned `retry`, which is due at `untilMs`. */
@@ -38,6 +40,13 @@ export type Run = Delivery & {
   endedAtMs?: number;
   untilMs?: number;
 };
+
+/**
+ * Whether `close` has rolled back the transaction of a handler that ignored its signal. Such a run
+ * has no end, but did not crash. Each release has its own class of the error.
+ */
+export const wasAbandoned = ({ end, signal, isRolledBack }: Run): boolean =>
+  end === undefined && isRolledBack() && signal.reason?.constructor.name === 'ShutdownError';
 
 /** A run that had its effect: outside the database, or in a transaction that committed. */
 export type Effect = Run & { readonly atMs: number };

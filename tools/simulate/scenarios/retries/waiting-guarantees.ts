@@ -16,6 +16,7 @@ import {
   letterOf,
   type Outcome,
   type Run,
+  wasAbandoned,
   wasTroubled,
 } from './outcome.ts';
 import { backOffOf, blocksStream, isOfPreviousRelease, limitOf, losesBackOff } from './policy.ts';
@@ -117,7 +118,9 @@ export function faultOfLetter(
   if (blocksStream({ subscriber, stream: item.stream }))
     return `${nameOf(delivery)} is a dead letter (${letter.reason}), and should have kept its place`;
   const limit = limitOf(subscriber, item.stream);
-  const failures = failuresOf(outcome, delivery);
+  // A shutdown uses the only attempt of a message that runs alone.
+  const isAbandoned = limit === 1 && runs.some((run) => run.call.length === 1 && wasAbandoned(run));
+  const failures = failuresOf(outcome, delivery) + Number(isAbandoned);
   const claim = {
     consumer: delivery.subscriber.name,
     key: delivery.id,
