@@ -133,7 +133,8 @@ const rare = [
   8_000_000_462, 8_000_004_371, 8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613,
   7_999_605_818, 8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370,
   2_456_108_372, 7_300_000_118, 7_013_200_473, 9_003_300_111, 52_800_492, 7_010_425_663, 63_100_210,
-  63_102_756, 9_003_943_773, 63_101_970, 10_001_971_898, 85_302_612, 7_021_325_132,
+  63_102_756, 9_003_943_773, 63_101_970, 10_001_971_898, 85_302_612, 7_021_325_132, 85_300_927,
+  85_301_771, 85_302_066, 85_302_368, 7_021_325_169,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {
@@ -156,6 +157,7 @@ test.each([
   ['a fault keeps a worker from recording an effect', 6_007_987_529],
   ['a worker of that release cannot read the directives', 10_001_996_886],
   ['a subscription is registered late', 63_100_210],
+  ['a message is discarded before its stream has passed it', 85_301_610],
   ['a denied process finds an entry whose task that release has not created', 85_302_790],
   ['messages that failed on that release hang on other workers', 9_003_943_825],
   ['two workers of that release take over each other’s failed messages', 9_004_637_509],
