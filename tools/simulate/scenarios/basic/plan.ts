@@ -128,6 +128,8 @@ export type Troubles = {
 export type Plan = Troubles & {
   /** No task is dispatched for this long after the start. */
   readonly queuePausedMs?: number;
+  /** Pub/Sub delivers this message late. */
+  readonly straggler?: { readonly key: string; readonly lateMs: number };
   readonly setup: Setup;
   readonly messages: readonly Sent[];
   readonly acts: readonly Act[];
@@ -385,13 +387,18 @@ const withSkipsDuringRuns = (plan: Events): Events => ({
   handler: { ...plan.handler, fails: 0, slow: 0.5, slowMs: 15_000 },
 });
 
-/** A stream begins with a delayed message, which a paused queue must not hold. */
+/**
+ * A stream begins with a delayed message, which a paused queue must not hold. Pub/Sub then delivers
+ * it late, so the stream waits without a cursor. By then the subscription is registered, which may
+ * skip a late message that is older (protocol 4.13).
+ */
 const withPausedQueue = (plan: Events): Events => ({
   ...plan,
   queuePausedMs: 25 * minute,
+  straggler: { key: 'later-first', lateMs: 20 * minute },
   messages: [
-    { key: 'later-first', atMs: 0, way: 'direct', dueMs: minute, stream: 's2' },
-    { key: 'number-behind', atMs: minute, way: 'direct', stream: 's2' },
+    { key: 'later-first', atMs: 11 * minute, way: 'direct', dueMs: 12 * minute, stream: 's2' },
+    { key: 'number-behind', atMs: 12 * minute, way: 'direct', stream: 's2' },
     ...plan.messages,
   ],
 });

@@ -156,6 +156,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     topic: topics.orders,
     isPush: billedBy === 'functions',
     ackDeadlineMs: leaseMs,
+    lateMsOf: ({ attributes }: OutgoingMessage) =>
+      plan.straggler && attributes[attribute.key] === plan.straggler.key
+        ? plan.straggler.lateMs
+        : 0,
   };
   for (const name of billingSubscriptions(plan.setup)) {
     const filter = (attributes: object) =>
