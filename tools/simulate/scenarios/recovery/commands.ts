@@ -126,7 +126,8 @@ function performing(world: World, order: Order, command: Command): Give {
         return report(await (await streamCommands(operator)).resume(order.stream));
       }
       case 'retryNow': {
-        aimAt(idsOf(world, order));
+        // An accepted conflict has a record of its own, under its key and a suffix.
+        aimAt(idsOf(world, { key: order.key.replace(/~.*/, '') }));
         const { outcome } = await operator.retries.now({ consumer: name, key: order.key });
         say(outcome);
         return confirmIf(outcome === 'requested');
