@@ -9,10 +9,7 @@ export const exceptions = {
   claimNotWritten:
     'A claim counts as an attempt if a write of its dedup record or cursor goes wrong',
   claimInOutage: 'A claim counts as an attempt if an outage outlasts its lease',
-  claimOfCutOffProcess:
-    'A claim counts as an attempt if its process cannot write the cursor for a lease',
   redisLosesRecord: 'A message repeats if Redis loses its record',
-  resetBeforeDeadLetter: 'A dead letter runs late if an operator moves its stream back',
   effectAfterForce: 'A handler that `--force` interrupts has its effect after later messages',
   crashInGroup: 'A crash in a group of `commitEvery` messages counts for the first of them',
   fenceOfTakenClaim: 'A transaction whose stream `--force` has taken keeps its fence',
@@ -20,8 +17,6 @@ export const exceptions = {
   fenceFromClock: "The fence restarts from the worker's clock if Redis loses the record",
   unrecordedWait:
     'A retry is early, late or extra if a fault of its process keeps the end of the run from being recorded',
-  unreadSubscription:
-    "Pub/Sub's back-off applies until a push service, or a worker of 0.7.0, has read its subscription",
   retryAfterFault: 'A retry is late by a lease and two minutes after a fault',
   backOffInPreviousRelease:
     'Without `retry`, a worker of 0.7.0 does not store the back-off of a stream, so one attempt is early',
@@ -44,13 +39,9 @@ export const exceptions = {
   staleInPreviousRelease: 'A worker of 0.7.0 that cannot read the directives acts on its last copy',
   frozenBeforeStart: 'A worker that was frozen acts on the directives from before the freeze',
   overruledCommand: 'A later command overrules a command',
-  interruptedRedrive: 'A redrive does not publish what an interrupted redrive has published',
   conflictInPreviousRelease: 'A worker of 0.7.0 keeps no separate record of an accepted `conflict`',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
-  retryTakenByPolicy: "Pub/Sub's dead-letter policy takes a retried message before it runs",
-  discardOfOneLetter: 'A discard leaves another dead letter of the same message',
-  replayTakenByPolicy: "A replay leaves out a message that Pub/Sub's dead-letter policy takes",
   skipInReplay: 'A skip ends the search for the first replayed message',
   importedLetterStays: 'An imported dead letter stays listed after its message is handled',
   letterNotClosed: 'A dead letter stays listed if the worker that handles its message has a fault',
@@ -58,14 +49,12 @@ export const exceptions = {
   unrecordedEffect:
     'A message is offered for a retry if a fault has kept its effect from being recorded',
   orderChangedByOther: 'A replay or another retry changes the order without a warning',
-  renumberedByRedrive: 'The retry of a redriven message does not repeat the warning of the redrive',
   streamRetryInOutage: 'The retry of a stream waits for the database',
   repeatInShadow: 'Shadow mode repeats a message',
   repeatInOutage: 'A message repeats if it runs during an outage',
   waitsForOperator:
     "A stream waits for an operator if it is blocked, or Pub/Sub's policy has taken a message",
   behindFirstAttempts: 'A healthy message waits while first attempts fill a worker',
-  streamAfterKill: 'A stream whose worker was killed counts as a first attempt',
   failureInPreviousRelease:
     'Without `retry`, a message that has failed on a worker of 0.7.0 counts as a first attempt on another',
   behindSpreadBacklog: 'A healthy message waits behind a backlog that is spread over many streams',

@@ -30,14 +30,6 @@ const wasInterrupted = (effect: Effect, outcome: Outcome): boolean =>
       one.atMs <= effect.atMs,
   );
 
-const wasRevived = ({ key, stream }: Bill, { commands, givenUp }: Outcome): boolean =>
-  commands.some(
-    (one) =>
-      one.kind === 'reset' &&
-      one.stream === stream &&
-      givenUp.some((dead) => dead.key === key && dead.atMs <= one.untilMs),
-  );
-
 /**
  * How many attempts a message may have used by a given time: its handler runs, plus each process
  * stop or long outage that may have come between a claim and its run.
@@ -46,7 +38,7 @@ function attemptsBy(
   { key, atMs }: Outcome['givenUp'][number],
   { runs, machines, plan }: Outcome,
 ): number {
-  const { atMs: fromMs = 0, stream } = plan.messages.find((sent) => sent.key === key) ?? {};
+  const { atMs: fromMs = 0 } = plan.messages.find((sent) => sent.key === key) ?? {};
   const stops = machines
     .flatMap((machine) => machine.stops)
     .filter((stopMs) => stopMs - startMs >= fromMs && stopMs - startMs <= atMs);
@@ -56,26 +48,10 @@ function attemptsBy(
       one.atMs + one.forMs >= fromMs &&
       one.forMs >= (plan.setup.leaseMs * 2) / 3,
   );
-  // An outage for one process: four of its calls to the stream's cursor fail within about a lease,
-  // so it can neither renew nor release its claim.
-  const cutOff = machines.filter(({ badCalls }) => {
-    const times = badCalls
-      .flatMap((call) =>
-        call.what.includes('ptk-cursors/') && call.what.endsWith(`~${stream}`)
-          ? [call.atMs - startMs]
-          : [],
-      )
-      .filter((callMs) => callMs >= fromMs && callMs <= atMs);
-    return times.some(
-      (callMs, index) =>
-        (times[index + 3] ?? Number.POSITIVE_INFINITY) - callMs <= plan.setup.leaseMs * 1.5,
-    );
-  });
   return (
     runs.filter((run) => run.key === key && run.beganAtMs <= atMs).length +
     excused('claimOfStoppedProcess', stops.length) +
-    excused('claimInOutage', outages.length) +
-    excused('claimOfCutOffProcess', cutOff.length)
+    excused('claimInOutage', outages.length)
   );
 }
 
@@ -227,19 +203,8 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
       for (const bill of plan.setup.reads ? bills : [])
         if (bill.stream !== undefined && !books.get(bookOf(bill))?.includes(bill.seq))
           broken.push(`${bill.key}, number ${bill.seq}, is missing in the book of ${bill.stream}`);
-      // An operator who moves a stream back to before a dead letter lets that message run late.
-      const revived = bills.filter((bill) =>
-        excused('resetBeforeDeadLetter', wasRevived(bill, outcome)),
-      );
-      const inOrder = (book: string, seq: number) =>
-        !revived.some((bill) => bookOf(bill) === book && bill.seq === seq);
       for (const [stream, numbers] of books)
-        if (
-          new Set(numbers).size < numbers.length ||
-          numbers
-            .filter((seq) => inOrder(stream, seq))
-            .some((seq, index, all) => seq <= (all[index - 1] ?? 0))
-        )
+        if (numbers.some((seq, index) => seq <= (numbers[index - 1] ?? 0)))
           broken.push(`the book of ${stream} has ${numbers.join(', ')}`);
       return { tests: numbered.length + [...books.values()].flat().length, broken };
     },

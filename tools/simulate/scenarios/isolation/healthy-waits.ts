@@ -52,12 +52,7 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
   );
   const isKnownToFail = (id: string, { beganAtMs }: Call) =>
     failures.get(id)?.some(({ call }) => call.beganAtMs < beganAtMs);
-  // A stream whose worker was killed runs again like a first attempt, even after earlier failures.
   const inStreams = new Set(plan.items.flatMap(({ id, stream }) => (stream ? [id] : [])));
-  const followsKill = (id: string, { beganAtMs }: Call) => {
-    const before = outcome.runsById.get(id)?.findLast(({ call }) => call.beganAtMs < beganAtMs);
-    return inStreams.has(id) && before !== undefined && before.call.endedAtMs === undefined;
-  };
   // Without `retry`, the previous release nacks a failed message, and only that worker knows of it.
   const isKnownElsewhere = (id: string, { machine, beganAtMs }: Call) =>
     !plan.setup.hasRetryOption &&
@@ -70,7 +65,6 @@ function firstAttemptsOf(outcome: Outcome): Call[] {
   const isFirstAttempt = (id: string, call: Call) =>
     ofBatches.has(call) ||
     !isKnownToFail(id, call) ||
-    excused('streamAfterKill', followsKill(id, call)) ||
     excused('failureInPreviousRelease', isKnownElsewhere(id, call));
   return calls.filter((call) =>
     call.ids.some((id) => !backlog.has(id) && isFirstAttempt(id, call)),

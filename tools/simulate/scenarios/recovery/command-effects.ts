@@ -87,19 +87,6 @@ const isKeyHandled = (outcome: Outcome, id: string, byMs: number): boolean =>
     (commit) => commit.atMs <= byMs && sharingKey(outcome, id).includes(commit.id),
   );
 
-/** A redrive that finishes an interrupted redrive does not send its message twice (docs/internals/verification.md). */
-const finishesEarlierRedrive = (outcome: Outcome, command: Command, id: string): boolean =>
-  command.kind === 'redrive' &&
-  commandsOf(outcome, 'redrive').some(
-    ({ end, beganAtMs }) =>
-      end !== 'done' &&
-      beganAtMs < command.beganAtMs &&
-      about(outcome.published, id).some(
-        ({ atMs, seq }) => seq > 0 && atMs > beganAtMs && atMs < command.beganAtMs,
-      ) &&
-      attemptsSince(outcome, id, beganAtMs).length > 0,
-  );
-
 /** While a command is slow, another command may hold the dead letter and then leave it as it was. */
 function releaseBy({ endedAtMs }: Command, changes: readonly LetterChange[]): number {
   const isGivenBack = ({ state, letterId }: LetterChange, index: number) => {
@@ -121,7 +108,6 @@ function endOfRetry(changes: readonly LetterChange[], released: number): LetterC
 
 /** The message gets an attempt before it becomes a dead letter again. */
 const runsAgain: MessageCheck = (outcome, command, id) => {
-  if (excused('interruptedRedrive', finishesEarlierRedrive(outcome, command, id))) return false;
   const changes = about(outcome.letters, id).filter(({ atMs }) => atMs >= command.beganAtMs);
   const released = releaseBy(command, changes);
   const end = endOfRetry(changes, released);
@@ -158,8 +144,6 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     !isCalm(outcome.plan)
   )
     return false;
-  // Pub/Sub's own policy counts the deliveries that no worker has accepted (docs/reference/failures.md).
-  if (excused('retryTakenByPolicy', death?.reason === 'deliveries')) return false;
   return `${id} got no attempt${death ? ` before it became a dead letter again (${death.reason})` : ''}`;
 };
 
@@ -187,14 +171,6 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   const [first, ...copies] = about(outcome.published, id);
   const isEarlier = (outcome.accepted.get(id) ?? never) < command.beganAtMs - 2_000;
   if (!first || !isEarlier || copies.length > 0) return false;
-  if (
-    command.kind === 'discard' &&
-    excused(
-      'discardOfOneLetter',
-      new Set(about(outcome.letters, id).map(({ letterId }) => letterId)).size > 1,
-    )
-  )
-    return false;
   const fromMs = command.endedAtMs + effectiveMs;
   const death = about(outcome.letters, id).find(
     ({ state, atMs }) => state === 'dead' && atMs > fromMs,
@@ -239,14 +215,6 @@ const isReplayed: MessageCheck = (outcome, command, id) => {
   if (
     plan.release &&
     excused('conflictInPreviousRelease', sharingKey(outcome, id).some(isAccepted))
-  )
-    return false;
-  // A replay leaves out a message that Pub/Sub's dead-letter policy removes (docs/recover-from-a-bad-deployment.md).
-  if (
-    excused(
-      'replayTakenByPolicy',
-      about(outcome.forwarded, id).some(({ atMs }) => atMs >= command.beganAtMs),
-    )
   )
     return false;
   // A skip can end the search for the first replayed message (docs/recover-from-a-bad-deployment.md).

@@ -6,11 +6,8 @@ import type { Item } from './plan.ts';
 const itemOf = ({ plan }: Outcome, id: string | undefined) =>
   plan.items.find((item) => item.id === id);
 
-/**
- * Whether a newer message of its stream or ordering key has committed by an instant.
- * @param renumberedSeq the sequence number that a redrive has given the message
- */
-function isOvertaken(outcome: Outcome, item: Item, byMs: number, renumberedSeq = 0): boolean {
+/** Whether a newer message of its stream or ordering key has committed by an instant. */
+function isOvertaken(outcome: Outcome, item: Item, byMs: number): boolean {
   const { published, effects } = outcome;
   const queueOf = (one: Item | undefined) => one?.stream ?? one?.orderingKey;
   const positionOf = (id: string) => {
@@ -23,7 +20,7 @@ function isOvertaken(outcome: Outcome, item: Item, byMs: number, renumberedSeq =
       ({ id, atMs }) =>
         atMs <= byMs &&
         queueOf(itemOf(outcome, id)) === queueOf(item) &&
-        positionOf(id) > Math.max(positionOf(item.id), renumberedSeq),
+        positionOf(id) > positionOf(item.id),
     )
   );
 }
@@ -40,10 +37,6 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
       if (!item || advice?.letter?.outOfOrder) return false;
       const commit = about(outcome.effects, item.id).find((one) => one.beganAtMs > beganAtMs);
       if (!commit) return false;
-      // The dead letter keeps the sequence number that an earlier redrive has given its message.
-      const copies = about(outcome.published, item.id).filter(({ atMs }) => atMs < beganAtMs);
-      const keptSeq =
-        advice?.letter?.reason === 'deliveries' ? Math.max(...copies.map(({ seq }) => seq)) : 0;
       const hasOtherCause =
         about(lettersAt(outcome, beganAtMs), item.id).some(({ state }) => state === 'retrying') ||
         outcome.replays.some(
@@ -58,7 +51,7 @@ const retriesWereAnnounced = (outcome: Outcome): Checked =>
         );
       return (
         !excused('orderChangedByOther', hasOtherCause) &&
-        isOvertaken(outcome, item, commit.beganAtMs, excused('renumberedByRedrive', keptSeq)) &&
+        isOvertaken(outcome, item, commit.beganAtMs) &&
         `${name} ran ${item.id} after a newer message, without a warning`
       );
     },

@@ -1,4 +1,3 @@
-import { lookUpPauseMs } from '../../../../src/runtime/context/decide-look-ups.ts';
 import { unreleasedClaimsOf } from '../../checks/attempts.ts';
 import { nameOf } from '../../checks/exactly-once.ts';
 import { excused } from '../../checks/exceptions.ts';
@@ -39,27 +38,14 @@ function mayBeUnrecorded(run: Run): boolean {
   return excused('unrecordedWait', wasTroubled(machine, beganAtMs, untilMs));
 }
 
-/** Whether the process may have received the message before it could read the subscription. */
-const mayBeUnchecked = ({ machine, subscriber, beganAtMs }: Run): boolean =>
-  machine.badCalls.some(({ what, atMs }) => {
-    const sinceMs = startMs + beganAtMs - atMs;
-    const isLookUp = what.startsWith('a look-up of') && what.endsWith(`/${subscriber.name}`);
-    return isLookUp && sinceMs >= 0 && sinceMs <= lookUpPauseMs.longest + recordedMs;
-  });
-
 /** The minimum wait after a failed attempt, or 0 if the subscription's own policy decides. */
 function leastBackOffMs({ plan, nacksFailures }: Outcome, run: Run, next: Run): number {
   const { retry, hasNoPolicy } = run.subscriber;
   if (run.stream && !retry && losesBackOff(run, next)) return 0;
-  // A push service learns the URL for its wake-ups from its subscription.
-  const isNacked = () =>
-    nacksFailures ||
-    (nacksFailures === false && excused('unreadSubscription', mayBeUnchecked(run)));
   const isLeftToPubSub = isOfPreviousRelease(run)
-    ? !retry &&
-      (!hasNoPolicy || nacksFailures || excused('unreadSubscription', mayBeUnchecked(run)))
+    ? !retry && (!hasNoPolicy || nacksFailures)
     : // Under a dead-letter policy, each redelivery of a nacked message is an attempt.
-      !plan.setup.hidesAttempts && isNacked();
+      !plan.setup.hidesAttempts && nacksFailures;
   return isLeftToPubSub && run.stream === undefined ? 0 : backOffOf(run).leastMs;
 }
 
