@@ -363,7 +363,7 @@ describe('the choice of the database', () => {
 describe('delayed messages without a queue', () => {
   const hourMs = 3_600_000;
 
-  test('are listed, moved, cancelled and repaired, and relay --once publishes those that are due', async () => {
+  test('are listed, moved and cancelled, need no repair, and relay --once publishes those that are due', async () => {
     const { run, connected, backlog, schema, doctor } = project();
     const ptk = await connected({ relay: false });
     for (const id of ['a', 'b'])
@@ -375,14 +375,11 @@ describe('delayed messages without a queue', () => {
     ]);
     expect(await run(['delay', 'cancel', 'b'])).toEqual([0, '"b": cancelled']);
 
-    await query(
-      `delete from ${schema}.retries; update ${schema}.delays set written_at = now() - interval '5 minutes'`,
+    await query(`update ${schema}.delays set written_at = now() - interval '5 minutes'`);
+    expect((await doctor()).findings).not.toContainEqual(
+      expect.objectContaining({ command: 'npx pubsub-toolkit delay repair' }),
     );
-    expect((await doctor()).findings.at(-1)).toMatchObject({
-      what: 'delayed messages',
-      command: 'npx pubsub-toolkit delay repair',
-    });
-    expect((await run(['delay', 'repair'])).at(-1)).toContain('1 tasks recreated');
+    expect((await run(['delay', 'repair'])).at(-1)).toContain('0 tasks recreated');
 
     expect(
       (

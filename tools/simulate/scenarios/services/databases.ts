@@ -79,6 +79,14 @@ function watchPublisher(world: World, service: ServiceName): void {
       seen.numberings.push({ item, key, line, ...place, isRolledBack: false, publications: [] });
     },
   });
+  watch<DeadLetterRecord>(database, 'ptk-dead-letters', {
+    created(_, { message, reason }) {
+      const id = bodyOf(message);
+      if (id === undefined || reason !== 'ledgerMissing') return;
+      tell(() => `${id} becomes a dead letter of ${service} (${reason})`);
+      seen.withoutEntry.add(id);
+    },
+  });
   watch<Counter>(database, 'ptk-streams', {
     deleted(id) {
       const unpublished = seen.numberings.filter(

@@ -135,6 +135,7 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
         fatesIn(outcome).filter(({ isRolledBack, hasArrived }) => isRolledBack && hasArrived),
         (fate) =>
           !fate.letter &&
+          !outcome.withoutEntry.has(fate.item.id) &&
           !excused('behindErasedNumber', waitsForErasedNumber(outcome, fate)) &&
           whyUnhandled(fate),
       ),

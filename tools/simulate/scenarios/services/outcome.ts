@@ -85,6 +85,8 @@ export const nothingSeen = () => ({
   rescheduled: new Set<string>(),
   /** The messages that have taken the key of a rolled-back message. */
   withReusedKey: new Set<string>(),
+  /** The delayed messages that are dead letters of their publisher, because their entry is gone. */
+  withoutEntry: new Set<string>(),
   /** When the first `subscribe` of each subscription resolved. */
   subscribedAtMs: new Map<string, number>(),
   /** The names under which messages were parked. */

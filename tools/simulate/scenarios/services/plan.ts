@@ -199,6 +199,9 @@ function itemsOf(choices: Choices, setup: Setup, theme: Theme, troubledMs: numbe
   });
 }
 
+/** The message then arrives while the retry of its replacement waits, if a fault has interrupted that. */
+const inTransitMs = 20_000;
+
 /** A further stream with a sequence of events that random messages seldom produce. */
 function aimedItemsOf({ second, restore, idle, subscribers }: Setup): Partial<Item>[] {
   const { late } = subscribers[0] ?? {};
@@ -211,12 +214,12 @@ function aimedItemsOf({ second, restore, idle, subscribers }: Setup): Partial<It
       { atMs: 4_000, service: second.service, lateMs: 30_000 },
       { atMs: 5_000, service: second.service },
     ];
-  // A new message fails while a rolled-back message is parked at its position.
+  // A new message fails while a rolled-back message is parked at its position, or still in transit.
   if (restore?.service === 'sales')
     return [
       { atMs: 1_000 },
       { atMs: restore.atMs - 3_000, lateMs: 100_000 },
-      { atMs: restore.atMs - 2_000 },
+      { atMs: restore.atMs - 2_000, lateMs: restore.atMs % 2 === 0 ? 0 : inTransitMs },
       { atMs: restore.atMs + 3_000 },
       { atMs: restore.atMs + 8_000, failures: 1 },
     ];
@@ -250,8 +253,10 @@ export function planOf(seed: number): Plan {
       ...item,
     }),
   );
+  const isInTransit = setup.restore && aimed.some(({ lateMs }) => lateMs === inTransitMs);
   return {
     ...troubles,
+    ...(isInTransit && { calls: { ...troubles.calls, lost: 0.15 } }),
     disasters: troubles.disasters.map((disaster, index) => ({
       ...disaster,
       atMs: disaster.atMs + (index % 2) * (setup.idle?.untilMs ?? 0),
