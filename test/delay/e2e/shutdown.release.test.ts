@@ -3,12 +3,13 @@ import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
 import { PubSub } from '@google-cloud/pubsub';
 import type { CloudTasksClient } from '@google-cloud/tasks';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { freePort, untilAnswers } from '../../../tools/scripts/servers/processes.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
+import { firestoreClient } from '../../support/clients/targets.ts';
 import { longProbe } from '../../support/data/long-probe.ts';
 import { type Deployed, startFunction } from '../../support/processes/deployables.ts';
 import { longAckDeadline, untilAcked } from '../../support/servers/backend.ts';
@@ -110,13 +111,17 @@ test('on SIGTERM, running releases finish and the next instance publishes the re
   await time.advance(1_000);
   await tasks.resumeQueue({ name: queue });
   await time.settled();
-  await expect.poll(() => emulator.faults.counts()['slow-call'], { interval: 10 }).toBe(atOnce);
+  // Releases share their publish calls, so the ledger shows how many are running.
+  const db = firestoreClient(emulator.firestore.address, projectId);
+  onTestFinished(() => db.terminate());
+  const releasing = db.collection('ptk-delays').where('state', '==', 'releasing');
+  await expect.poll(async () => (await releasing.get()).size).toBe(atOnce);
   expect([emulator.tasks.dispatching(), final.messages.length]).toEqual([atOnce, 0]);
   const exit = once(appEngine, 'exit');
   appEngine.kill('SIGTERM');
   await expect.poll(isListening).toBe(false);
   // The delayed publish calls complete only now, after SIGTERM.
-  await time.advance(1_000);
+  await expect.poll(() => time.advance(1_000).then(() => appEngine.exitCode)).not.toBeNull();
   expect(await exit).toEqual([0, null]);
   await final.count(atOnce);
   await expect.poll(() => emulator.tasks.pending()).toHaveLength(keys.length - atOnce);
