@@ -494,7 +494,8 @@ describe('a message published in a transaction, without timers,', () => {
     await userData(dead).transaction((transaction) => three(dead, transaction as never));
     expect(await (await withQueue.connected({ cpu: 'requests' })).tick()).toMatchObject({
       published: 2,
-      tasksCreated: 1,
+      // The delayed message needs no task: a later tick releases it.
+      tasksCreated: 0,
       failed: 0,
     });
     expect(keys()).toHaveLength(2);

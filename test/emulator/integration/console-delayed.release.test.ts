@@ -2,7 +2,6 @@ import { CloudTasksClient } from '@google-cloud/tasks';
 import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { onPostgres } from '../../support/databases/database-under-test.ts';
-import { schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
 import { splitBetweenDatabases } from '../../support/databases/split-variants.ts';
 import { connections, recorder } from '../../support/setups/connected.ts';
 import { tasksClient } from '../../support/setups/emulator-tasks.ts';
@@ -94,16 +93,16 @@ describe('a delayed message, from its page', () => {
     await until(1);
   });
 
-  test('gets a new task after a purge', async () => {
-    const { ptk, until, pages, page } = await delayedCall();
+  test('gets a new task after a purge, and needs none on Postgres, where it has no queue', async () => {
+    const { until, pages, page } = await delayedCall();
     const client = tasksClient(emulator().tasks.address);
-    if (onPostgres) await testPool().query(`delete from ${schemaOf(ptk.projectId)}.retries`);
-    else await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
+    if (!onPostgres) await client.purgeQueue({ name: emulator().tasks.queues()[0]?.name ?? '' });
     await client.close();
     expect(emulator().tasks.pending()).toEqual([]);
     // Until the clock advances, the message's task may still be in flight.
     await advance(60_000);
-    expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
+    if (onPostgres) expect(await pages.text(page)).not.toContain('Recreate task');
+    else expect(await pages.press(page, 'Recreate task')).toMatchObject({ kind: 'done' });
     await advance(2 * hourMs);
     await until(1);
   });
