@@ -100,7 +100,6 @@ test.each(searchSize({ usual, search: [...usual, 'were never gathered'] }))(
       'relays',
       'parked',
       'retries',
-      'task_marks',
     ];
     const analyze = () =>
       testPool().query(`analyze ${tables.map((table) => `${schema}.${table}`).join()}`);
