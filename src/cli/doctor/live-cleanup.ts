@@ -112,6 +112,7 @@ export async function cleanUp(live: Live, store: ProbeStore, run: ProbeRun): Pro
   const deleted = await Promise.allSettled([
     store.erase({
       consumer: run.name,
+      subscription: shortName(run.topic),
       streams,
       unordered: [{ topic: run.topic, key: names.unordered }],
       delayIds,

@@ -186,3 +186,17 @@ test('an unknown key is refused, and bad arguments are named', async () => {
   await expect(ptk.retryNow('crm', 'k', { attempts: -1 })).rejects.toThrow(/attempts/);
   await expect(ptk.retryNow('crm', 'k', { force: true } as object)).rejects.toThrow(/force/);
 });
+
+test('the cleanup of doctor --live deletes the stored retries of its own consumer', async () => {
+  const ptk = await connectedAnew();
+  await createSubscription(ptk);
+  await ptk.subscribe('crm', broken().handle, { ...storedWait, consumer: 'sync' });
+  await publish(ptk);
+  await ptk.settled();
+  const { store, records } = storeOf(ptk, time);
+  const names = { subscription: 'crm', streams: [], unordered: [], delayIds: [], sinceMs: 0 };
+  await store.probes.erase({ ...names, consumer: 'other' });
+  expect(await records('ptk-retries')).toHaveLength(1);
+  await store.probes.erase({ ...names, consumer: 'sync' });
+  expect(await records('ptk-retries')).toEqual([]);
+});

@@ -6,6 +6,7 @@ import { cursorKeyOf } from '../../fifo/cursor.ts';
 import { unorderedIdOf } from '../../outbox/store.ts';
 import { codeOf, grpcCode } from '../google/grpc.ts';
 import type { ProbeNames, ProbeStore } from '../store/probes.ts';
+import { dueBy } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
 import type { FirestoreParts } from './parts.ts';
 import { runQuery } from './queries.ts';
@@ -32,7 +33,8 @@ export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): 
     }
   };
 
-  const documentsOf = async ({ consumer, streams, unordered, delayIds, sinceMs }: ProbeNames) => {
+  const documentsOf = async (names: ProbeNames) => {
+    const { consumer, streams, unordered, delayIds, sinceMs } = names;
     const scope = encodeName(consumer, 'the consumer');
     const entries = delayIds.map(ledgerKeyOf);
     const own = [
@@ -41,6 +43,7 @@ export function firestoreProbeStore({ db, clock, collection }: FirestoreParts): 
       startingWith('ptk-cursors', `${scope}~`),
       collection('ptk-parked').where('consumer', '==', consumer).orderBy('dueAt'),
       collection('ptk-dead-letters').where('consumer', '==', consumer),
+      dueBy(collection('ptk-retries'), names),
       ...streams.flatMap((stream) => [
         withId('ptk-streams', encodeName(stream, 'the stream')),
         withId('ptk-relays', coordinationIds.relayLease(stream)),

@@ -1,6 +1,7 @@
 import { coordinationIds } from '../../core/coordination.ts';
 import { encodeName, hash } from '../../core/message.ts';
 import { ledgerKeyOf } from '../../delay/ledger.ts';
+import { ownerIdOf } from '../../failures/dead-letters/store.ts';
 import { unorderedIdOf } from '../../outbox/store.ts';
 import type { ProbeLock, ProbeNames, ProbeStore } from '../store/probes.ts';
 import { storedName } from './decide.ts';
@@ -20,7 +21,8 @@ const anyOf = (conditions: readonly Sql[]): Sql => joined([raw('false'), ...cond
 export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
   const locks = createTable<ProbeLock>(server, { name: tables.relays.tableName });
 
-  const rowsOf = ({ consumer, streams, unordered, delayIds, sinceMs }: ProbeNames) => {
+  const rowsOf = (names: ProbeNames) => {
+    const { consumer, streams, unordered, delayIds, sinceMs } = names;
     const scope = encodeName(consumer, 'the consumer');
     const counters = streams.map((stream) => encodeName(stream, 'the stream'));
     const entries = delayIds.map(ledgerKeyOf);
@@ -38,6 +40,7 @@ export function postgresProbeStore(server: Server, tables: Tables): ProbeStore {
         tables.deadLetters,
         sql`t.state IN ('dead', 'retrying', 'closed') AND t.consumer = ${storedName(consumer)}`,
       ],
+      [tables.retries, sql`t.owner = ${ownerIdOf(names)}`],
       [tables.streams, hasId(counters)],
       [tables.relays, hasId(streams.map(coordinationIds.relayLease))],
       [tables.outbox, anyOf(outbox.map(startingWith))],

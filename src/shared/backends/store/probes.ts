@@ -20,6 +20,8 @@ export type ProbeLock = Revised & { readonly v: 1; readonly runs: readonly Probe
 /** The names under which a run writes. */
 export type ProbeNames = {
   readonly consumer: string;
+  /** The short name of the consumer's subscription. */
+  readonly subscription: string;
   readonly streams: readonly string[];
   /** Outbox entries without a stream. */
   readonly unordered: readonly { readonly topic: string; readonly key: string }[];

@@ -309,7 +309,16 @@ export const writes = (store: Store<Transaction>): Calls => ({
   ...callsOf('lateness', store.lateness, { put: [hour] }),
   ...callsOf('probes', store.probes, {
     removeLock: ['r0', version],
-    erase: [{ consumer, streams: [stream], unordered: [], delayIds: ['call-0'], sinceMs: nowMs }],
+    erase: [
+      {
+        consumer,
+        subscription: consumer,
+        streams: [stream],
+        unordered: [],
+        delayIds: ['call-0'],
+        sinceMs: nowMs,
+      },
+    ],
   }),
   'cursors.beside': () =>
     store.cursors.beside({ unpark: [place] }).put('r0', freshCursor(epoch, 1), version, 1),
