@@ -35,12 +35,12 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
     outcome.lateWakeUpsMs.some((atMs) => Math.abs(atMs - untilMs) < 1_500);
   // Pub/Sub waits for the ack deadline, which equals the lease, if a nack does not reach it.
   const lostNackMs = plan.broker.lostAck > 0 ? plan.setup.leaseMs : 0;
-  // An instance that gets SIGTERM during a push nacks it, and Pub/Sub backs off once more.
+  // An instance that gets SIGTERM during a request refuses it, and the caller backs off once more.
   const refusalsAfter = (run: retries.Run) => {
     const next = outcome.runs.find((one) => isOf(run)(one) && one.beganAtMs > run.beganAtMs);
     return outcome.requests.filter(
       ({ kind, atMs, tookMs = 0 }) =>
-        kind === 'push' &&
+        kind === (plan.setup.hasWakeUps ? 'wake-up' : 'push') &&
         atMs >= (run.untilMs ?? 0) &&
         atMs + tookMs < (next?.beganAtMs ?? 0) &&
         outcome.closes.some((close) => atMs <= close.atMs && close.atMs <= atMs + tookMs),
@@ -51,7 +51,7 @@ function beforeRepairs(outcome: Outcome): retries.Outcome {
       ? redeliveryMs * (1 + refusalsAfter(run)) + lostNackMs
       : plan.broker.detour > 0 && hasLateTask(run)
         ? lateTaskMs
-        : 0;
+        : (2 ** refusalsAfter(run) - 1) * 1_000;
   // A dead letter is stored before it is published to its topic.
   const letters = [...repaired.map(({ letter }) => letter), ...outcome.letters].toSorted(
     (a, b) => a.atMs - b.atMs,
