@@ -55,6 +55,17 @@ const operations = (counts: Counts = {}) =>
   );
 
 /**
+ * A worker watches the ledger, and a watch reports each of an entry's writes or only the last. So
+ * these reads vary with timing, and must only stay within twice the recorded number.
+ */
+function withWatchedReads(way: Way, counts: Record<string, number | undefined>) {
+  const reads = counts['reads ptk-delays'];
+  if (way.via !== 'connect' || reads === undefined) return counts;
+  const isNear = (counted: number) => counted > 0 && counted <= 2 * reads;
+  return { ...counts, 'reads ptk-delays': expect.toSatisfy(isNear, `at most ${2 * reads}`) };
+}
+
+/**
  * Sends single messages through this setup, and compares the counted operations with the recorded
  * table that the `plan` command uses to estimate costs.
  */
@@ -68,7 +79,7 @@ export async function expectRecordedCost(way: Way): Promise<void> {
     const count = await warmedUp(rig, 3);
     for (const arrival of way.delay ? (['single'] as const) : (['single', 'redelivered'] as const))
       expect(operations(await count(arrival)), stale).toEqual(
-        operations(countedIn(recorded, way)?.arrivals[arrival]),
+        withWatchedReads(way, operations(countedIn(recorded, way)?.arrivals[arrival])),
       );
   } finally {
     await rig.count(rig.program.flush).finally(rig.close);
