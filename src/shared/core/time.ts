@@ -1,11 +1,11 @@
-import { randomUUID } from 'node:crypto';
+import { randomBytes } from 'node:crypto';
 import { clearImmediate, setImmediate } from 'node:timers';
 import { ToolkitError } from './errors.ts';
 import type { Clock, System } from './ports.ts';
 
 /**
- * Ids are a lazily created per-process UUID plus a counter, which is as unique as a new UUID and
- * cheaper.
+ * An id is 96 random bits of the process, and a counter. It is short, because every write of a record
+ * stores up to three ids.
  */
 let processId: string | undefined;
 let ids = 0;
@@ -30,7 +30,7 @@ export const system: System = {
     },
   },
   randomId() {
-    processId ??= randomUUID();
+    processId ??= BigInt(`0x${randomBytes(12).toString('hex')}`).toString(36);
     return `${processId}-${++ids}`;
   },
   random: () => Math.random(),

@@ -3,6 +3,7 @@ import type { Revised } from '../../core/ports.ts';
 import type { LongRun } from '../../dedup/long-runs.ts';
 import { isGivenUp } from '../../dedup/record.ts';
 import { redeliveryMs, retryingShards } from '../../dedup/retrying.ts';
+import { isActive } from '../../delay/decide.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { ReleaseRecord } from '../../delay/release-record.ts';
 import { type DeadLetterRecord, ownerIdOf } from '../../failures/dead-letters/store.ts';
@@ -109,7 +110,7 @@ export function createTables(server: Server) {
       {
         state: ['text', ({ state }) => state],
         due_at: ['time', ({ dueAtMs }) => dueAtMs],
-        target: ['text', ({ target }) => target],
+        target: ['text', (record) => (isActive(record) ? record.target : null)],
         key_hash: ['text', ({ key }) => keyHashOf(key)],
       },
       { isLocked: true },
