@@ -136,6 +136,29 @@ run "a_redis_that_fills_up_is_told_of" {
   }
 }
 
+run "an_alert_quotes_its_variables_for_a_shell" {
+  command = apply
+
+  module {
+    source = "./modules/observability"
+  }
+
+  variables {
+    project_id                = "my-project-1"
+    name_prefix               = "ptk-a"
+    thresholds                = { oldest_unacked_seconds = 600, lateness_seconds = 30, queue_depth = 1000, failed_requests = 20, cache_memory_percent = 85 }
+    functions                 = {}
+    subscriptions             = {}
+    dead_letter_subscriptions = { dedup = "ptk-dedup-dead-letter" }
+    commands_environment      = { dedup = { DEDUP_KEY = "payload:$['order id']" } }
+  }
+
+  assert {
+    condition     = strcontains(google_monitoring_alert_policy.metric["dead letters dedup"].documentation[0].content, "export DEDUP_KEY='payload:$['\\''order id'\\'']'\n")
+    error_message = google_monitoring_alert_policy.metric["dead letters dedup"].documentation[0].content
+  }
+}
+
 run "a_valkey_that_fills_up_is_told_of" {
   command = apply
 
