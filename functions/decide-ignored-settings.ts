@@ -3,10 +3,10 @@ import type { Settings } from '../src/runtime/config/settings.ts';
 type Given = Pick<Settings, 'DEDUP_MODE' | 'DEDUP_EFFECTS' | 'FIFO_ON_POISON' | 'FIFO_LANE_TOPIC'>;
 
 /**
- * Warnings about protections that a function's settings name, but do not switch on.
+ * The protections that a function's settings name, but do not switch on, each with its fix.
  * @param hasReconcile whether the module sink exports `reconcile`
  */
-export function ignoredSettingWarningsOf(
+export function ignoredSettingsOf(
   { DEDUP_MODE: mode, DEDUP_EFFECTS: effects, FIFO_ON_POISON: onPoison, FIFO_LANE_TOPIC }: Given,
   hasReconcile: boolean,
 ): readonly string[] {
@@ -20,5 +20,5 @@ export function ignoredSettingWarningsOf(
     FIFO_LANE_TOPIC !== '' &&
       onPoison !== 'divert' &&
       'FIFO_LANE_TOPIC has no effect; set FIFO_ON_POISON=divert, or remove FIFO_LANE_TOPIC',
-  ].filter((warning) => warning !== false);
+  ].filter((text) => text !== false);
 }

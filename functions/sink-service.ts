@@ -1,12 +1,12 @@
 import { expireEveryMs, expirySource } from '../src/runtime/background/expiry.ts';
-import { consumerNameWarning } from '../src/runtime/config/settings.ts';
+import { consumerNameWarning, type Settings } from '../src/runtime/config/settings.ts';
 import type { ConsumerConfig, Sink } from '../src/runtime/consume/layers.ts';
 import { deadLettersOf } from '../src/runtime/context/dead-letters.ts';
 import { holdUnlessDelayInput } from '../src/runtime/delays/input-topics.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { RunningReceiver } from '../src/runtime/transports/receive.ts';
 import { createPushReader } from '../src/shared/backends/transports/push.ts';
-import { textOf } from '../src/shared/core/errors.ts';
+import { invalid, textOf } from '../src/shared/core/errors.ts';
 import { fullSubscriptionName } from '../src/shared/core/message.ts';
 import { readOptions } from '../src/shared/core/options.ts';
 import { warnOnce } from '../src/shared/core/warn-once.ts';
@@ -15,7 +15,7 @@ import { dedupOptions } from '../src/shared/dedup/options.ts';
 import type { Reconcile } from '../src/shared/dedup/run.ts';
 import type { UserHandler } from '../src/shared/execution/executor.ts';
 import { duringRequests } from '../src/shared/execution/scheduling/request-driver.ts';
-import { ignoredSettingWarningsOf } from './decide-ignored-settings.ts';
+import { ignoredSettingsOf } from './decide-ignored-settings.ts';
 import { sinkTimeoutMsOf, sinkTimeoutWarningOf } from './decide-sink-timeouts.ts';
 import type { PushService } from './push-service.ts';
 import { scopeWithRequestDomain } from './request-domain.ts';
@@ -60,7 +60,10 @@ export async function sinkService<Transaction>(
       ),
       timeoutMs: sinkTimeoutMsOf(config),
       perSecond: Number(SINK_RATE_PER_SECOND) || undefined,
-      readMessage: createPushReader({ strays, system, log, subscription: name || undefined }),
+      readMessage: createPushReader(
+        { strays, system, log, subscription: name || undefined },
+        needsMessageIds(config.settings),
+      ),
     },
     handle as UserHandler,
   );
@@ -106,6 +109,10 @@ export async function sinkService<Transaction>(
   };
 }
 
+/** Without metadata, only a key from the data recognises a redelivery. */
+const needsMessageIds = ({ DEDUP_MODE: mode, DEDUP_KEY: key }: Settings): boolean =>
+  mode !== 'off' && !key.startsWith('payload');
+
 export type Configured = Pick<Runtime, 'config' | 'publisher' | 'log'>;
 
 export const sinkTopicOf = ({ config }: Configured): string | undefined =>
@@ -119,8 +126,8 @@ export function consumerOf({ config, log }: Configured, { reconcile }: LoadedSin
   const keys = readingOfSettings(settings);
   const doubt = consumerNameWarning(settings);
   if (doubt) log.warn({ consumer: name }, doubt);
-  for (const warning of ignoredSettingWarningsOf(settings, reconcile !== undefined))
-    log.warn({ consumer: name }, warning);
+  const ignored = ignoredSettingsOf(settings, reconcile !== undefined);
+  if (ignored.length > 0) throw invalid(ignored.join('. '));
   const lease = {
     shadow: mode === 'shadow',
     onMissingKey: settings.DEDUP_MISSING_KEY === 'run' ? 'run' : 'deadLetter',

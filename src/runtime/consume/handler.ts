@@ -1,3 +1,4 @@
+import { deadLetter } from '../../shared/core/delivery.ts';
 import {
   attribute,
   hasDueTime,
@@ -21,6 +22,7 @@ import type { RuntimeContext } from '../context/context.ts';
 import { copyOf, type Published, toDelivered } from '../context/message.ts';
 import type { Prepared } from '../context/prepare.ts';
 import { createSentMessages, type SentMessage } from '../publish/send.ts';
+import { refusalOf } from './decide-instructions.ts';
 import { type HoldUntil, refusalIfEarly, retryIfEarly } from './early-messages.ts';
 import type { ResolvedConsumer } from './layers.ts';
 import type { StandardSchema } from './standard-schema.ts';
@@ -105,6 +107,8 @@ export function inputBy(
     return schema ? withValue(schema, input) : input;
   };
   return (job) => {
+    const refusal = config.preset.isFunction && refusalOf(job, { deliverEarly, mayReadDelayInput });
+    if (refusal) return deadLetter('malformed', refusal);
     if (deliverEarly || !hasDueTime(job.message)) return inputOf(job);
     if (!holdUntil) return refusalIfEarly(clock, job.message) ?? inputOf(job);
     return retryIfEarly({ clock, log }, job.message, holdUntil).then(

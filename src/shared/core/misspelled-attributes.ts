@@ -38,6 +38,21 @@ export const misspellingsIn = (attributes: Message['attributes']): Mistake[] =>
     return { name, text };
   });
 
+const lettersOf = (name: string) => name.toLowerCase().replace(/[-_. ]/g, '');
+
+/**
+ * The first of the toolkit's names that has other separators or another case, such as `ptk_delay_ms`.
+ * Unlike a name that is only similar, it cannot be one of the publisher's own.
+ */
+export const respellingIn = (attributes: Message['attributes']): string | undefined =>
+  Object.keys(attributes)
+    .filter(isUnknownAttribute)
+    .flatMap((name) =>
+      publishersAttributes
+        .filter((own) => lettersOf(own) === lettersOf(name) && !(own in attributes))
+        .map((own) => `the attribute ${name.slice(0, 60)} must be spelled ${own}`),
+    )[0];
+
 /** For a consumer, which cannot refuse what another program has published. */
 export function warnOfMisspelledAttributes(
   log: Log,

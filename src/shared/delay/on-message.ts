@@ -17,7 +17,7 @@ import {
   senderOf,
 } from '../core/message.ts';
 import { refuseUnpublishable } from '../core/message-limits.ts';
-import { warnOfMisspelledAttributes } from '../core/misspelled-attributes.ts';
+import { respellingIn, warnOfMisspelledAttributes } from '../core/misspelled-attributes.ts';
 import { delayConsumer } from '../core/names.ts';
 import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
@@ -121,6 +121,8 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     });
 
   const deliver = async (message: Message): Promise<Verdict> => {
+    const respelling = respellingIn(message.attributes);
+    if (respelling) throw malformed(respelling);
     warnOfMisspelledAttributes(log, message);
     warnOfTimeAsDelay(log, message);
     const key = dedupKeyOf(message);

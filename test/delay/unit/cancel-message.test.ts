@@ -156,6 +156,7 @@ test('a redelivery publishes the tombstone that its first delivery could not', a
 
 test.each([
   [{ 'ptk-cancel': ' ' }, {}, /delay id must be a non-empty/],
+  [{ ptk_cancel: 'a' }, {}, /ptk_cancel must be spelled ptk-cancel/],
   [{ ...cancellation, 'ptk-delay-ms': '5' }, {}, /ptk-cancel and ptk-delay-ms are both set/],
   [cancellation, { handlerless: true }, /a handler-less task cannot be changed/],
 ])(

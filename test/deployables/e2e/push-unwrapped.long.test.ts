@@ -1,6 +1,6 @@
 import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, expect, onTestFinished, test } from 'vitest';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { type Inbox, listenTo } from '../../support/clients/received.ts';
 import { type Deployed, post, startFunction } from '../../support/processes/deployables.ts';
@@ -19,6 +19,7 @@ let emulator: Emulator;
 let pubsub: PubSub;
 let dead: Inbox;
 let dedup: Deployed;
+let variables: Record<string, string>;
 let sink: Server;
 let calls: Called[] = [];
 let answers: number[] = [];
@@ -44,7 +45,8 @@ beforeAll(async () => {
     SUBSCRIPTION: 'known',
   };
   const SINK = `http://127.0.0.1:${typeof address === 'object' ? address?.port : ''}/`;
-  dedup = await startFunction('dedup', { ...emulator.env, ...settings, SINK });
+  variables = { ...emulator.env, ...settings, SINK };
+  dedup = await startFunction('dedup', variables);
 });
 
 afterAll(async () => {
@@ -61,14 +63,13 @@ afterAll(async () => {
  */
 async function pushed(
   topic: string,
-  writeMetadata: boolean,
   messages: { data?: Buffer; attributes?: Record<string, string> }[],
 ) {
   calls = [];
   await pubsub.createTopic(topic);
   const retryPolicy = { minimumBackoff: { nanos: 100_000_000 }, maximumBackoff: { seconds: 1 } };
   await pubsub.topic(topic).createSubscription(topic, {
-    pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata } },
+    pushConfig: { pushEndpoint: dedup.url, noWrapper: { writeMetadata: true } },
     retryPolicy,
     ...longAckDeadline,
   });
@@ -89,14 +90,14 @@ test('an order that is pushed without its wrapper reaches the sink with its attr
     data: Buffer.from('{"id": 17}'),
     attributes: { 'ptk-key': 'order-17', 'Content-Type': 'application/json' },
   };
-  expect(await pushed('orders', true, [order, order])).toEqual([
+  expect(await pushed('orders', [order, order])).toEqual([
     ['{"id": 17}', { 'ptk-key': 'order-17', 'content-type': 'application/json' }],
   ]);
 });
 
 test('an unwrapped push keeps its message id when redelivered after a failure', async () => {
   answers = [500];
-  await pushed('failing', true, [
+  await pushed('failing', [
     { data: Buffer.from([0, 255]) },
     { attributes: { only: 'attributes' } },
   ]);
@@ -105,9 +106,17 @@ test('an unwrapped push keeps its message id when redelivered after a failure', 
   expect(new Set(ids).size).toBe(2);
 });
 
-test('without metadata, two pushes with equal bodies are both handled', async () => {
-  const order = { data: Buffer.from('{"id": 17}') };
-  expect(await pushed('bare', false, [order, order])).toEqual(Array(2).fill(['{"id": 17}', {}]));
+test('a push without metadata is nacked with an error, unless its key comes from the data', async () => {
+  calls = [];
+  const push = async ({ url }: Deployed) =>
+    (await fetch(url, { method: 'POST', body: new TextEncoder().encode('{"id": 17}') })).status;
+  expect([await push(dedup), calls]).toEqual([500, []]);
+  await expect
+    .poll(() => JSON.stringify(dedup.log))
+    .toContain('add --push-no-wrapper-write-metadata');
+  const keyed = await startFunction('dedup', { ...variables, DEDUP_KEY: 'payload:$.id' });
+  onTestFinished(() => keyed.kill());
+  expect([await push(keyed), await push(keyed), calls.length]).toEqual([204, 204, 1]);
   expect(dead.messages).toEqual([]);
 });
 

@@ -112,3 +112,31 @@ test('after a discard, a new publish with an ordering key reaches the sink', asy
   await untilStored();
   expect([keys(), await ptk.deadLetters.count()]).toEqual([['a', 'a'], 0]);
 });
+
+test('an instruction that a route cannot follow makes a dead letter, which a retry delivers', async () => {
+  const { ptk, publish, keys, sweep } = await route(() => 204);
+  const refused = {
+    underscores: { ptk_delay_ms: String(hourMs) },
+    case: { 'PTK-Deliver-At': '2100-01-01T00:00:00Z' },
+    cancel: { 'ptk-cancel': 'call-17' },
+    id: { ...inAnHour, 'ptk-delay-id': 'call-17' },
+    target: { 'ptk-target': 'audit' },
+  };
+  for (const [key, attributes] of Object.entries(refused)) await publish(key, attributes);
+  await publish('similar', { 'ptk-keys': 'a' });
+  await untilStored();
+  const letters = await Array.fromAsync(ptk.deadLetters.list());
+  expect(letters.map(({ key, reason }) => `${key} ${reason}`).toSorted()).toEqual(
+    Object.keys(refused)
+      .map((key) => `${key} malformed`)
+      .toSorted(),
+  );
+  expect(keys()).toEqual(['similar']);
+
+  // The publisher corrects one message, and an operator retries another.
+  await publish('case');
+  await ptk.deadLetters.retry(letters.find(({ key }) => key === 'target')?.id ?? '');
+  await untilStored();
+  await sweep();
+  await expect.poll(() => keys().toSorted()).toEqual(['case', 'similar', 'target']);
+});

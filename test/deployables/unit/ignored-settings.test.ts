@@ -1,17 +1,15 @@
-import { expect, test, vi } from 'vitest';
+import { expect, test } from 'vitest';
 import { type Configured, consumerOf } from '../../../functions/sink-service.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 
-function warningsOf(variables: object, hasReconcile: boolean): unknown[] {
-  const warn = vi.fn();
+function start(variables: object, hasReconcile: boolean) {
   const required = { GOOGLE_CLOUD_PROJECT: 'p', CONSUMER: 'c', SINK: 'module:./sink.js' };
   const config = configOf('fifo', { ...required, ...variables });
-  consumerOf({ config, log: { ...silentLog, warn } } as unknown as Configured, {
+  return consumerOf({ config, log: silentLog } as unknown as Configured, {
     handle: async () => {},
     reconcile: hasReconcile ? async () => 'done' : undefined,
   });
-  return warn.mock.calls.map(([, text]) => text);
 }
 
 test.each([
@@ -19,11 +17,11 @@ test.each([
   [{ DEDUP_EFFECTS: 'external', DEDUP_MODE: 'off' }, false, 'no effect with DEDUP_MODE=off'],
   [{}, true, 'set DEDUP_EFFECTS=external'],
   [{ FIFO_LANE_TOPIC: 'lane' }, false, 'set FIFO_ON_POISON=divert'],
-])('a function with %j (reconcile: %s) warns at its start', (variables, hasReconcile, text) => {
-  expect(warningsOf(variables, hasReconcile)).toEqual([expect.stringContaining(text)]);
+])('a function with %j (reconcile: %s) does not start', (variables, hasReconcile, text) => {
+  expect(() => start(variables, hasReconcile)).toThrow(text);
 });
 
-test('a function with complete settings, or with none, does not warn', () => {
+test('a function with complete settings, or with none, starts', () => {
   const complete = { DEDUP_EFFECTS: 'external', FIFO_ON_POISON: 'divert', FIFO_LANE_TOPIC: 'lane' };
-  expect([...warningsOf(complete, true), ...warningsOf({}, false)]).toEqual([]);
+  expect([start(complete, true).name, start({}, false).name]).toEqual(['c', 'c']);
 });

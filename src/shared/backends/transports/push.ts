@@ -37,6 +37,9 @@ export type PushParts = {
 /** The prefix of generated message ids. */
 const unnamed = 'unnamed-';
 
+const withoutIds =
+  'the push has no message id or attributes, so it cannot be deduplicated; add --push-no-wrapper-write-metadata to the subscription, or set a DEDUP_KEY from the payload';
+
 const newSignal = () => new AbortController().signal;
 const utf8 = new TextDecoder();
 
@@ -72,15 +75,14 @@ export function createPush(parts: PushParts): (request: PushRequest) => Promise<
   };
 }
 
-/** Parses push requests, and answers those that hold no message. It never rejects. */
-export function createPushReader({
-  log,
-  strays,
-  system,
-  subscription,
-}: Omit<PushParts, 'handle' | 'deadLetters'>): (
-  request: PushRequest,
-) => Promise<Message | PushAnswer> {
+/**
+ * Parses push requests, and answers those that hold no message. It never rejects.
+ * @param needsIds nacks an unwrapped push without metadata
+ */
+export function createPushReader(
+  { log, strays, system, subscription }: Omit<PushParts, 'handle' | 'deadLetters'>,
+  needsIds = false,
+): (request: PushRequest) => Promise<Message | PushAnswer> {
   const unsaid = { subscription, newId: system && (() => unnamed + system.randomId()) };
   let hasReportedIds = false;
   const reportIds = ({ messageId }: Message) => {
@@ -94,6 +96,7 @@ export function createPushReader({
   return async (request) => {
     try {
       const message = messageOf(request, unsaid);
+      if (needsIds && message.messageId.startsWith(unnamed)) throw invalid(withoutIds);
       reportIds(message);
       return message;
     } catch (error) {
