@@ -10,7 +10,7 @@ import { type LatenessStore, latenessKeepMs, readHistogram } from '../../delay/s
 import type { TaskMarks } from '../../failures/retries/delay-leftovers.ts';
 import { withStoreErrors } from './errors.ts';
 import { hourlyCounts } from './hourly-counts.ts';
-import { withWorkarounds } from './internals.ts';
+import { listenable, withWorkarounds } from './internals.ts';
 import { type QueryResult, runQuery } from './queries.ts';
 import { firestoreRecordStore, idField, recordsIn, storedOf } from './records.ts';
 import { sharedCallsOf } from './shared-calls.ts';
@@ -116,7 +116,10 @@ export function firestoreWaitingEntries(
       return entriesIn(found).filter(({ dueAtMs }) => dueAtMs <= found.readTime.toMillis());
     },
     watch: ({ state, limit, after }, onNext, onError) =>
-      inRange(delays, state, limit, after).onSnapshot((found) => onNext(entriesIn(found)), onError),
+      listenable(inRange(delays, state, limit, after)).onSnapshot(
+        (found) => onNext(entriesIn(found)),
+        onError,
+      ),
   };
 }
 

@@ -7,6 +7,7 @@ import {
   type RetryOwner,
   type RetryWatches,
 } from '../../failures/dead-letters/store.ts';
+import { listenable } from './internals.ts';
 import { shareListeners } from './shared-listeners.ts';
 import type { storeClock } from './store-clock.ts';
 
@@ -70,7 +71,10 @@ export const watchingField =
   (collection: Query, field: string): DueWork['watch'] =>
   (fromMs, onNext, onError) => {
     const next = collection.where(field, '>=', new Date(fromMs)).orderBy(field).limit(1);
-    return next.onSnapshot(({ docs: [first] }) => onNext(first?.get(field)?.toMillis()), onError);
+    return listenable(next).onSnapshot(
+      ({ docs: [first] }) => onNext(first?.get(field)?.toMillis()),
+      onError,
+    );
   };
 
 /** Drops the fields that exist only for queries. */

@@ -257,6 +257,26 @@ export const observingResume = (query: Query, onResume: () => void): Query =>
     },
   });
 
+type Compared = { readonly ref: unknown; protoField(field: FieldPath | string): unknown };
+
+/**
+ * A view of an ordered query for `onSnapshot`. The client loads its listener at each call, so after
+ * `jest.resetModules()` the documents are of another copy. They reject this copy's `FieldPath`, which
+ * ends the process, so the view gives them its text.
+ */
+export function listenable(query: Query): Query {
+  const byText = (document: Compared): Compared => ({
+    ref: document.ref,
+    protoField: (field) => document.protoField(String(field)),
+  });
+  return Object.assign(Object.create(query), {
+    comparator() {
+      const compare = Reflect.get(query, 'comparator').call(query);
+      return (a: Compared, b: Compared): number => compare(byText(a), byText(b));
+    },
+  });
+}
+
 type ProtoTime = { readonly seconds?: unknown; readonly nanos?: unknown } | null;
 type CommitResponse = {
   readonly writeResults?: readonly { readonly updateTime?: ProtoTime }[] | null;

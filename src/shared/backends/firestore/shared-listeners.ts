@@ -1,6 +1,7 @@
 import type { Query, QueryDocumentSnapshot } from '@google-cloud/firestore';
 import type { SharingClock } from '../../core/shared-calls.ts';
 import { compareUtf8, isInRange, listenerRanges, type ScopeRange } from './decide.ts';
+import { listenable } from './internals.ts';
 import { runQuery } from './queries.ts';
 import { storeClock } from './store-clock.ts';
 
@@ -68,13 +69,10 @@ export function shareListeners<T>(
       for (const watcher of watchersIn(range)) if (watchers.has(watcher)) watcher.onNext(value);
     };
     listeners.add(listener);
-    listener.stop = index
-      .between(range.first, range.last)
-      .limit(1)
-      .onSnapshot(
-        ({ docs }) => onFirst(docs[0]),
-        (error) => listeners.has(listener) && fail(watchersIn(range), error),
-      );
+    listener.stop = listenable(index.between(range.first, range.last).limit(1)).onSnapshot(
+      ({ docs }) => onFirst(docs[0]),
+      (error) => listeners.has(listener) && fail(watchersIn(range), error),
+    );
   };
 
   const regroup = (): void => {
