@@ -157,6 +157,7 @@ test.each([
   ['a fault keeps a worker from recording an effect', 6_007_987_529],
   ['a worker of that release cannot read the directives', 10_001_996_886],
   ['a subscription is registered late', 63_100_210],
+  ['a publisher is killed before it creates a task, and repeats on that release', 91_401_220],
   ['a message is discarded before its stream has passed it', 85_301_610],
   ['a denied process finds an entry whose task that release has not created', 85_302_790],
   ['messages that failed on that release hang on other workers', 9_003_943_825],

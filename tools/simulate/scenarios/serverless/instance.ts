@@ -68,6 +68,8 @@ export function startInstance(world: World, place: number): Instance {
   const toolkit = connectOn(host, options, {
     K_SERVICE: 'shop',
     ...(hasQueue && { TASK_QUEUES: queueName }),
+    // The repair of a mixed run asks for this variable if no service has registered the queue.
+    ...(hasQueue && plan.release && { RELEASE_SERVICE: 'default' }),
   });
 
   const unanswered = new Set<Purpose>();
