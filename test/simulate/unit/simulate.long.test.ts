@@ -135,6 +135,7 @@ const rare = [
   2_456_108_372, 7_300_000_118, 7_013_200_473, 9_003_300_111, 52_800_492, 7_010_425_663, 63_100_210,
   63_102_756, 9_003_943_773, 63_101_970, 10_001_971_898, 85_302_612, 7_021_325_132, 85_300_927,
   85_301_771, 85_302_066, 85_302_368, 7_021_325_169, 6_000_000_131, 7_000_001_235, 5_396, 6_396,
+  91_402_978,
 ];
 
 test('the seeds that once revealed a fault keep every guarantee', {
@@ -157,6 +158,7 @@ test.each([
   ['a fault keeps a worker from recording an effect', 6_007_987_529],
   ['a worker of that release cannot read the directives', 10_001_996_886],
   ['a subscription is registered late', 63_100_210],
+  ['a frozen worker learns of a pause and its end at once', 8_011_425_320],
   ['a publisher is killed before it creates a task, and repeats on that release', 91_401_220],
   ['a message is discarded before its stream has passed it', 85_301_610],
   ['a denied process finds an entry whose task that release has not created', 85_302_790],

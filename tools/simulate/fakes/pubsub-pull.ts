@@ -63,13 +63,17 @@ export function streamingPull(
   let detach: (() => void) | undefined;
   /** The client's private list of gRPC streams, through which the toolkit half-closes them. */
   const trackers: { readonly stream: EventEmitter }[] = [];
+  /** `connect` resumes on a new object. Here this one is reused, so its next stream outlives a close. */
+  let halfClosed: number | undefined;
   const open = () => {
-    if (detach) return;
+    if (detach && halfClosed !== streams) return;
+    trackers.length = 0;
     detach = broker.attach(name, receiverOf(++streams));
     const stream = Object.assign(new EventEmitter(), {
       read: () => null,
       end() {
         detach?.();
+        halfClosed = streams;
         machine.system.clock.after(halfCloseMs, () => stream.emit('status'));
       },
     });
@@ -91,6 +95,9 @@ export function streamingPull(
       ackDelayMs = Object(options).batching?.maxMilliseconds ?? ackDelayMs;
     },
     async close() {
+      const isReopened = halfClosed !== undefined && halfClosed < streams;
+      halfClosed = undefined;
+      if (isReopened) return;
       detach?.();
       detach = undefined;
       trackers.length = 0;

@@ -46,9 +46,13 @@ const wasUnheard = (outcome: Outcome, look: Look) =>
     'diagnosisAfterFault',
     copiesOf(outcome, look).some((copy) =>
       outcome.machines.some(
-        ({ name, stops }) =>
+        ({ name, stops, thaws }) =>
           outcome.serviceOf.get(name) === look.subscriber.service &&
-          stops.some((stopMs) => stopMs - startMs >= copy.atMs && stopMs - startMs <= look.atMs),
+          stops.some(
+            (stopMs) =>
+              stopMs - startMs <= look.atMs &&
+              (thaws.find((atMs) => atMs >= stopMs) ?? stopMs) - startMs >= copy.atMs,
+          ),
       ),
     ),
   );
