@@ -15,6 +15,7 @@ export function ignoredSettingsOf(
       (mode === 'shadow' || mode === 'off') &&
       `DEDUP_EFFECTS=external has no effect with DEDUP_MODE=${mode}, so a crashed attempt is repeated; remove DEDUP_MODE`,
     hasReconcile &&
+      mode !== 'shadow' &&
       effects !== 'external' &&
       'the sink exports reconcile, but a crashed attempt is repeated without calling it; set DEDUP_EFFECTS=external',
     FIFO_LANE_TOPIC !== '' &&

@@ -36,7 +36,14 @@ locals {
       )
     ]
   ])
-  settings_faults = concat(local.unknown_settings, local.wrong_settings)
+  # The function would not start with these.
+  idle_settings = flatten([
+    for input, given in local.given_settings : compact([
+      lookup(given.values, "FIFO_LANE_TOPIC", "") != "" && lookup(given.values, "FIFO_ON_POISON", "") != "divert" ? "${input}.FIFO_LANE_TOPIC has no effect; set FIFO_ON_POISON to divert, or remove it." : "",
+      lookup(given.values, "DEDUP_EFFECTS", "") == "external" && contains(["shadow", "off"], lookup(given.values, "DEDUP_MODE", "")) ? "${input}.DEDUP_EFFECTS has no effect with this DEDUP_MODE; remove one of them." : "",
+    ])
+  ])
+  settings_faults = concat(local.unknown_settings, local.wrong_settings, local.idle_settings)
 
   ack_deadline_ms   = var.subscription.ack_deadline_seconds * 1000
   short_leases      = [for name in ["dedup", "fifo"] : name if try(tonumber(var.settings[name].DEDUP_LEASE_MS) < local.ack_deadline_ms, false)]

@@ -160,6 +160,27 @@ run "lane_without_a_topic" {
   expect_failures = [terraform_data.rules]
 }
 
+run "a_diversion_topic_without_diversion" {
+  command = plan
+
+  variables {
+    features = { fifo = true }
+    settings = { fifo = { FIFO_LANE_TOPIC = "lane" } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "external_effects_in_shadow_mode" {
+  command = plan
+
+  variables {
+    settings = { dedup = { DEDUP_MODE = "shadow", DEDUP_EFFECTS = "external" } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
 run "inbox_on_redis" {
   command = plan
 

@@ -6,7 +6,7 @@ import { isDeadLetter } from '../../shared/failures/redrive/restore.ts';
 type Reader = {
   /** Its sink gets the instructions with the message, and may pass them on. */
   readonly deliverEarly: boolean | undefined;
-  /** It may read the delay function's input, whose messages have ids and targets. */
+  /** It may read the delay function's input, whose messages have these instructions. */
   readonly mayReadDelayInput: boolean;
 };
 
@@ -16,15 +16,12 @@ type Reader = {
  */
 export function refusalOf({ message, context }: Job, reader: Reader): string | undefined {
   const { attributes } = message;
-  const unread = reader.deliverEarly
-    ? []
-    : [
-        attribute.cancel,
-        ...(reader.mayReadDelayInput ? [] : [attribute.delayId, attribute.target]),
-      ];
+  const isLastReader = !reader.deliverEarly && !reader.mayReadDelayInput;
+  const unread = isLastReader ? [attribute.cancel, attribute.delayId, attribute.target] : [];
   const name = unread.find((one) => one in attributes);
   const refusal =
-    respellingIn(attributes) ??
+    // The delay function has checked these names, and has removed the right spellings.
+    (attribute.delayCount in attributes ? undefined : respellingIn(attributes)) ??
     (name && `only the delay function follows ${name}; publish the message to its topic`);
   return context.deliverySource === 'deadLetter' || isDeadLetter(message) ? undefined : refusal;
 }

@@ -125,18 +125,32 @@ test('an instruction that a route cannot follow makes a dead letter, which a ret
   for (const [key, attributes] of Object.entries(refused)) await publish(key, attributes);
   await publish('similar', { 'ptk-keys': 'a' });
   await untilStored();
+  await publish('released', { ptk_delay_ms: '5', 'ptk-delay-count': '1' });
+  await untilStored();
   const letters = await Array.fromAsync(ptk.deadLetters.list());
   expect(letters.map(({ key, reason }) => `${key} ${reason}`).toSorted()).toEqual(
     Object.keys(refused)
       .map((key) => `${key} malformed`)
       .toSorted(),
   );
-  expect(keys()).toEqual(['similar']);
+  expect(keys()).toEqual(['similar', 'released']);
 
   // The publisher corrects one message, and an operator retries another.
   await publish('case');
   await ptk.deadLetters.retry(letters.find(({ key }) => key === 'target')?.id ?? '');
   await untilStored();
   await sweep();
-  await expect.poll(() => keys().toSorted()).toEqual(['case', 'similar', 'target']);
+  await expect.poll(() => keys().toSorted()).toEqual(['case', 'released', 'similar', 'target']);
+});
+
+test('in a stream, such a message keeps its place until it is skipped', async () => {
+  const { ptk, publish, keys, sweep } = await route(() => 204);
+  await publish('first', { ...numbered('s', 1), 'ptk-target': 'audit' });
+  await untilStored();
+  await publish('second', numbered('s', 2));
+  await untilStored();
+  expect(keys()).toEqual([]);
+  await ptk.streams.skip('billing', 's', 1, { force: true });
+  await expect.poll(() => sweep().then(keys)).toEqual(['second']);
+  expect(await Array.fromAsync(ptk.deadLetters.list())).toMatchObject([{ key: 'first' }]);
 });

@@ -21,6 +21,10 @@ test.each([
   expect(() => start(variables, hasReconcile)).toThrow(text);
 });
 
+test('a sink that exports reconcile can be tried in shadow mode', () => {
+  expect(start({ DEDUP_MODE: 'shadow' }, true).lease).toMatchObject({ shadow: true });
+});
+
 test('a function with complete settings, or with none, starts', () => {
   const complete = { DEDUP_EFFECTS: 'external', FIFO_ON_POISON: 'divert', FIFO_LANE_TOPIC: 'lane' };
   expect([start(complete, true).name, start({}, false).name]).toEqual(['c', 'c']);
