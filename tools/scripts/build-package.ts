@@ -122,8 +122,8 @@ function inlineReadFiles(code: string, folder: string, files: string[]): string 
 
 /**
  * Replaces imports of some Node modules with look-ups at run time. On an older Node, a missing
- * export would fail at link time, before the version check could run. `hash` and `randomUUID` load
- * on first use, because `node:crypto` takes as long to load as the whole library.
+ * export would fail at link time, before the version check could run. The library's own uses of
+ * `node:crypto` load it on first use, because it takes as long to load as the whole library.
  */
 const deferBuiltinImports = (code: string): string =>
   code.replace(
@@ -131,7 +131,7 @@ const deferBuiltinImports = (code: string): string =>
     (_, list: string, module: string) => {
       const load = `process.getBuiltinModule("${module}")`;
       const names = list.split(', ').map((name) => name.split(' as '));
-      if (!names.every(([name = '']) => ['hash', 'randomUUID'].includes(name)))
+      if (!names.every(([name = '']) => ['hash', 'randomBytes', 'randomUUID'].includes(name)))
         return `const { ${list.replaceAll(' as ', ': ')} } = ${load};`;
       const lazy = names.map(
         ([name, own = name]) => `${own} = (...given) => (lateCrypto ??= ${load}).${name}(...given)`,
