@@ -7,9 +7,9 @@ import type { FifoParts } from '../../../src/shared/fifo/options.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { listenTo } from '../../support/clients/received.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
-import { backOffMs } from '../../support/setups/memory-fifo-processes.ts';
 import { fifoTopics } from '../support/emulator-fifo-topics.ts';
 
+const backOffMs = 1_000;
 const time = manualTime();
 const databases = await firestoreDatabases(time);
 const setUp = fifoTopics(databases, time);
@@ -114,18 +114,19 @@ describe('when the first message of a stream reaches maxAttempts', () => {
       subscription,
       handle,
       onPoison,
+      // Without `retry`, manual time has no back-off, and all attempts could run at once.
+      retry: { minMs: backOffMs, maxMs: backOffMs },
       options: { maxAttempts: 3 },
     });
     const { publish } = sequencer();
     for (const key of ['poison', 'k2']) await publish(draft(key));
     for (const key of ['t1', 't2']) await publish(draft(key, { stream: 't' }));
     await world.until(() => expect(world.seqs('t')).toEqual([1, 2]));
-    // When message 1 is first redelivered, it is stored and acked until its back-off ends. The
-    // remaining attempts therefore come from sweeps, which run stored messages.
+    // Message 1 is parked until its back-off ends, so the remaining attempts come from sweeps.
     await world.until(async () => expect((await world.parked()).toSorted()).toEqual([1, 2]));
-    for (const attempts of [1, 2]) {
+    for (let retries = 0; retries < 2; retries++) {
       await world.untilAcked();
-      await time.advance(backOffMs(attempts));
+      await time.advance(backOffMs);
       await sweep('s');
     }
     return { ...world, sweep };
