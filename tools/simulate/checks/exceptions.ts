@@ -42,6 +42,7 @@ export const exceptions = {
   conflictInPreviousRelease: 'A worker of 0.7.0 keeps no separate record of an accepted `conflict`',
   skipOfRedrivenNumber: 'A skip names the number that a redrive assigns afterwards',
   retryWithoutRun: 'A claim uses the attempt of a retried dead letter if a process has a fault',
+  discardOfOneLetter: 'A discard leaves another dead letter of the same message',
   skipInReplay: 'A skip ends the search for the first replayed message',
   importedLetterStays: 'An imported dead letter stays listed after its message is handled',
   letterNotClosed: 'A dead letter stays listed if the worker that handles its message has a fault',

@@ -191,13 +191,17 @@ function runsAgain(outcome: Outcome) {
   const replay = commandOf(outcome, 'replay');
   if (!replay || commandOf(outcome, 'cancelReplay')) return together();
   const settledMs = replay.beganAtMs - outcome.plan.setup.leaseMs;
+  // A run is not done until its record is written, which a freeze can delay beyond the command.
+  const isUnfinished = ({ machine: { stops, thaws }, atMs }: Effect) =>
+    stops.includes(startMs + atMs) &&
+    (thaws.find((thawMs) => thawMs > startMs + atMs) ?? 0) > startMs + replay.beganAtMs;
   const replayed = outcome.plan.items.filter(
     (item) =>
       item.atMs + (item.delayMs ?? 0) >=
         Math.max(replayedFromMs(outcome), outcome.plan.setup.retainedFromMs) &&
       !isErased(outcome, item) &&
       (item.stream === undefined || replay.passed.includes(item.id)) &&
-      effectsOf(outcome, item).some(({ atMs }) => atMs < settledMs),
+      effectsOf(outcome, item).some((effect) => effect.atMs < settledMs && !isUnfinished(effect)),
   );
   return each(
     replayed,

@@ -193,10 +193,12 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
     row: 'Wake-ups are few while work waits, and end when nothing is stored',
     check(outcome) {
       const { plan, wakeUpsAtMs } = outcome;
+      // An instance whose clock is behind finds nothing due yet, and is woken again every 20 s.
+      const repeats = Math.floor((Math.max(...plan.skewsMs) - Math.min(...plan.skewsMs)) / 20_000);
       return each(plan.setup.hasWakeUps ? restsIn(outcome) : [], ([fromMs, untilMs]) => {
         const count = wakeUpsAtMs.filter((atMs) => atMs > fromMs && atMs < untilMs).length;
         const most = Number.isFinite(untilMs)
-          ? plan.items.length *
+          ? (plan.items.length + repeats) *
             plan.setup.subscribers.length *
             (2 + (untilMs - fromMs) / (15 * minute))
           : 0;
