@@ -115,7 +115,7 @@ describe('when the first message of a stream reaches maxAttempts', () => {
       handle,
       onPoison,
       // Without `retry`, manual time has no back-off, and all attempts could run at once.
-      retry: { minMs: backOffMs, maxMs: backOffMs },
+      retry: { attempts: 3, minMs: backOffMs, maxMs: backOffMs },
       options: { maxAttempts: 3 },
     });
     const { publish } = sequencer();
