@@ -35,6 +35,8 @@ export const exceptions = {
   recurringKey: 'A key that recurs after a confirmed restore becomes a dead letter',
   replayBehindDelay:
     'A message that waited behind a delayed message is replayed, although it is older',
+  frozenAtReplay: 'A replay leaves out a message whose frozen worker records it after the command',
+  wakeUpOnSlowClock: 'A wake-up is repeated if it reaches an instance whose clock is behind',
   notRetained: 'A replay leaves out a message that Pub/Sub has not retained',
   staleInPreviousRelease: 'A worker of 0.7.0 that cannot read the directives acts on its last copy',
   frozenBeforeStart: 'A worker that was frozen acts on the directives from before the freeze',

@@ -201,7 +201,9 @@ function runsAgain(outcome: Outcome) {
         Math.max(replayedFromMs(outcome), outcome.plan.setup.retainedFromMs) &&
       !isErased(outcome, item) &&
       (item.stream === undefined || replay.passed.includes(item.id)) &&
-      effectsOf(outcome, item).some((effect) => effect.atMs < settledMs && !isUnfinished(effect)),
+      effectsOf(outcome, item).some(
+        (effect) => effect.atMs < settledMs && !excused('frozenAtReplay', isUnfinished(effect)),
+      ),
   );
   return each(
     replayed,

@@ -171,11 +171,15 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
   const [first, ...copies] = about(outcome.published, id);
   const isEarlier = (outcome.accepted.get(id) ?? never) < command.beganAtMs - 2_000;
   if (!first || !isEarlier || copies.length > 0) return false;
-  const letters = new Set(about(outcome.letters, id).map(({ letterId }) => letterId));
-  if (command.kind === 'discard' && excused('discardOfOneLetter', letters.size > 1)) return false;
   const fromMs = command.endedAtMs + effectiveMs;
+  const isLeftOpen = (letterId: string) =>
+    command.kind === 'discard' &&
+    about(outcome.letters, id).findLast(
+      (one) => one.letterId === letterId && one.atMs <= command.endedAtMs,
+    )?.state === 'dead';
   const death = about(outcome.letters, id).find(
-    ({ state, atMs }) => state === 'dead' && atMs > fromMs,
+    ({ state, atMs, letterId }) =>
+      state === 'dead' && atMs > fromMs && !excused('discardOfOneLetter', isLeftOpen(letterId)),
   );
   if (death)
     return (

@@ -1,4 +1,5 @@
 import { nameOf, oncePromises } from '../../checks/exactly-once.ts';
+import { excused } from '../../checks/exceptions.ts';
 import { each, pairsOf, type SimulatedPromise, together } from '../../checks/guarantee.ts';
 import { releasePromise } from '../../checks/releases.ts';
 import { isCalm } from '../../engine/fault-plan.ts';
@@ -198,7 +199,7 @@ const platformPromises: readonly SimulatedPromise<Outcome>[] = [
       return each(plan.setup.hasWakeUps ? restsIn(outcome) : [], ([fromMs, untilMs]) => {
         const count = wakeUpsAtMs.filter((atMs) => atMs > fromMs && atMs < untilMs).length;
         const most = Number.isFinite(untilMs)
-          ? (plan.items.length + repeats) *
+          ? (plan.items.length + excused('wakeUpOnSlowClock', repeats)) *
             plan.setup.subscribers.length *
             (2 + (untilMs - fromMs) / (15 * minute))
           : 0;
