@@ -1,5 +1,5 @@
 import type { PubSub, Subscription } from '@google-cloud/pubsub';
-import { createResources } from '../src/cli/dev/resources.ts';
+import { createResources } from '../src/stack/resources.ts';
 import { forward } from '../tools/scripts/servers/push-forwarder.ts';
 import { pushingTo } from './push-subscription.ts';
 import { queue, type Stack, type StackOptions, topics } from './stack.ts';

@@ -1,7 +1,7 @@
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { shortLeases } from '../src/cli/dev/decide-deployment.ts';
-import { localQueue } from '../src/cli/dev/resources.ts';
+import { shortLeases } from '../src/stack/decide-deployment.ts';
+import { localQueue } from '../src/stack/resources.ts';
 import { startPostgresServer } from '../tools/scripts/servers/postgres-server.ts';
 import type { Running } from '../tools/scripts/servers/processes.ts';
 import { freeUrls, type LogEntry, startDeployables, type Urls } from './deployables.ts';

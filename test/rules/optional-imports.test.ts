@@ -39,8 +39,8 @@ test('the library loads an optional package only with import() in a try block', 
         .map(({ target }) => target);
       return [...eager, ...unguardedImports(textOf(path))].map((name) => `${path} imports ${name}`);
     });
-  // The build gives the `dev` command its own copy of Express.
-  expect(offences).toEqual(['src/cli/dev/deployables.ts imports express']);
+  // The build gives the local stack its own copy of Express.
+  expect(offences).toEqual(['src/stack/deployables.ts imports express']);
 });
 
 test.each([

@@ -7,8 +7,8 @@ import {
 } from '../../../demo/deployables.ts';
 import { type Emulators, startEmulators } from '../../../demo/emulators.ts';
 import { pushingTo } from '../../../demo/push-subscription.ts';
-import { shortLeases } from '../../../src/cli/dev/decide-deployment.ts';
-import { createResources, localQueue } from '../../../src/cli/dev/resources.ts';
+import { shortLeases } from '../../../src/stack/decide-deployment.ts';
+import { createResources, localQueue } from '../../../src/stack/resources.ts';
 
 /** The variables that the reader may set in the shell. An empty value means the default. */
 export interface Variations {

@@ -1,7 +1,7 @@
 import type { Environment } from '../../shared/core/options.ts';
-import { project } from './decide-deployment.ts';
+import { project } from '../../stack/decide-deployment.ts';
+import type { RouteFlag } from '../../stack/decide-names.ts';
 import { localNames } from './decide-host.ts';
-import type { RouteFlag } from './decide-routes.ts';
 
 /** Values that reset the variables that a shell may have set for another deployment. */
 const neutral = {

@@ -1,7 +1,8 @@
 import { quoted } from '../../shared/core/quoted.ts';
-import { delay, finalTopicOf, project } from './decide-deployment.ts';
+import { delay, finalTopicOf, project } from '../../stack/decide-deployment.ts';
+import type { Route } from '../../stack/decide-names.ts';
 import { isEveryNetwork, isLoopbackName } from './decide-host.ts';
-import { type Route, shownUrl } from './decide-routes.ts';
+import { shownUrl } from './decide-routes.ts';
 
 export type SinkResult = 'delivered' | 'failed' | 'refused';
 

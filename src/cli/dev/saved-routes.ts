@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tryParseJson } from '../../shared/core/json.ts';
-import { nameRoutes, type Route, type RouteFlag } from './decide-routes.ts';
+import { nameRoutes, type Route, type RouteFlag } from '../../stack/decide-names.ts';
 
 /** Names the routes, reusing the names saved in the data folder, and saves the result there. */
 export function continueRoutes(flags: readonly RouteFlag[], dataDir: string | undefined): Route[] {

@@ -11,12 +11,13 @@ import {
   releasedQueues,
   resourcesOf,
   tickMs,
-} from './decide-deployment.ts';
-import type { Route } from './decide-routes.ts';
-import { hostDeployables } from './deployables.ts';
+} from '../../stack/decide-deployment.ts';
+import type { Route } from '../../stack/decide-names.ts';
+import { hostDeployables } from '../../stack/deployables.ts';
+import { createResources } from '../../stack/resources.ts';
 import type { DevEvent } from './lines.ts';
-import { createResources } from './resources.ts';
 import { type Schedule, startSchedule } from './schedule.ts';
+import { watchedSink } from './watched-sink.ts';
 
 type StackParts = {
   readonly emulator: Emulator;
@@ -39,16 +40,17 @@ export async function deployStack({ emulator, pushLimits, env, routes, log, repo
     pushLimits.set(fullName(name), isOpen ? concurrency : 0);
   let schedule: Schedule | undefined;
 
+  const onEvent = (event: DevEvent) => {
+    report(event);
+    if (!('sink' in event) || !schedule) return;
+    setOpen(event.sink.route, event.sink.state === 'up');
+    schedule.runNow();
+  };
   const host = await hostDeployables({
     env,
     log,
     isOpen: (name) => pushLimits.of(fullName(name)) > 0,
-    report(event) {
-      report(event);
-      if (!('sink' in event) || !schedule) return;
-      setOpen(event.sink.route, event.sink.state === 'up');
-      schedule.runNow();
-    },
+    watch: (route, sink) => watchedSink(route, sink, onEvent),
   });
   const resources = resourcesOf(routes, host.origin);
   await createResources(env, resources);

@@ -4,7 +4,8 @@ import type { Handler } from '../../shared/core/delivery.ts';
 import { errorCodeOf, keptFailureOf, textOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
 import { pause, system } from '../../shared/core/time.ts';
-import { portOf, type Route, shownUrl } from './decide-routes.ts';
+import type { Route } from '../../stack/decide-names.ts';
+import { portOf, shownUrl } from './decide-routes.ts';
 import type { DevEvent, SinkResult } from './lines.ts';
 
 /** Error codes that mean that no request reached the route's URL. */

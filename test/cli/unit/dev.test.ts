@@ -1,11 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { finalTopicOf } from '../../../src/cli/dev/decide-deployment.ts';
-import {
-  mayHideList,
-  nameRoutes,
-  parseRoutes,
-  type Route,
-} from '../../../src/cli/dev/decide-routes.ts';
+import { mayHideList, parseRoutes } from '../../../src/cli/dev/decide-routes.ts';
+import { finalTopicOf } from '../../../src/stack/decide-deployment.ts';
+import { nameRoutes, type Route } from '../../../src/stack/decide-names.ts';
 
 const parsed = (...values: string[]) => parseRoutes(values, { firestore: 8080 });
 

@@ -1,7 +1,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { resultOf } from '../../../examples/pipeline/local/decide-result.ts';
 import { publishOrders } from '../../../examples/pipeline/local/publish.ts';
-import { createResources } from '../../../src/cli/dev/resources.ts';
+import { createResources } from '../../../src/stack/resources.ts';
 import { searchSize, seed } from '../../support/runner/seed.ts';
 import { until } from '../../support/time/until.ts';
 import { applied } from '../applied.ts';

@@ -1,37 +1,37 @@
 import express from 'express';
-import { createApp } from '../../../appengine/app.ts';
-import { assembleDelay } from '../../../functions/delay.ts';
-import { httpFunction } from '../../../functions/http.ts';
-import { withProbes } from '../../../functions/probes.ts';
-import type { PushService } from '../../../functions/push-service.ts';
-import { releaseService } from '../../../functions/release.ts';
-import { assembleRoute } from '../../../functions/route.ts';
-import { loadSink } from '../../../functions/sink.ts';
-import { refusalOf } from '../../emulator/callers.ts';
-import { configOf } from '../../runtime/config/config.ts';
-import type { Deployable } from '../../runtime/config/settings.ts';
-import { serveOnLoopback } from '../../runtime/context/loopback-server.ts';
-import { openRuntime } from '../../runtime/open.ts';
-import type { Environment } from '../../shared/core/options.ts';
-import type { Log } from '../../shared/core/ports.ts';
+import { createApp } from '../../appengine/app.ts';
+import { assembleDelay } from '../../functions/delay.ts';
+import { httpFunction } from '../../functions/http.ts';
+import { withProbes } from '../../functions/probes.ts';
+import type { PushService } from '../../functions/push-service.ts';
+import { releaseService } from '../../functions/release.ts';
+import { assembleRoute } from '../../functions/route.ts';
+import { loadSink } from '../../functions/sink.ts';
+import type { LoadedSink } from '../../functions/sink-service.ts';
+import { refusalOf } from '../emulator/callers.ts';
+import { configOf } from '../runtime/config/config.ts';
+import type { Deployable } from '../runtime/config/settings.ts';
+import { serveOnLoopback } from '../runtime/context/loopback-server.ts';
+import { openRuntime } from '../runtime/open.ts';
+import type { Environment } from '../shared/core/options.ts';
+import type { Log } from '../shared/core/ports.ts';
 import { appEngineSettings, delay, delaySettings, routeSettings } from './decide-deployment.ts';
-import type { Route } from './decide-routes.ts';
-import type { DevEvent } from './lines.ts';
-import { watchedSink } from './watched-sink.ts';
+import type { Route } from './decide-names.ts';
 
 type HostParts = {
   readonly env: Environment;
   readonly log: Log;
   /** Whether the named function may process the messages that it has stored for later. */
   readonly isOpen: (name: string) => boolean;
-  readonly report: (event: DevEvent) => void;
+  /** Wraps the client that calls a route's URL. */
+  readonly watch: (route: Route, sink: LoadedSink) => LoadedSink;
 };
 
 /**
  * Hosts the toolkit's functions and its App Engine app in this process, so that Google's clients
  * load only once. One server hosts each function at `/NAME`, and the app at `/`.
  */
-export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
+export async function hostDeployables({ env, log, isOpen, watch }: HostParts) {
   const app = express();
   const server = await serveOnLoopback(async (request, response) => {
     const refusal = refusalOf(request, [], () => 'call this server by its IP address');
@@ -62,7 +62,7 @@ export async function hostDeployables({ env, log, isOpen, report }: HostParts) {
     closers.push(runtime.close);
     // `parseRoutes` has decided which hosts may be called over plain HTTP.
     const loaded = await loadSink(runtime, '', { allowsPlainHttp: true });
-    const sink = watchedSink(route, loaded, report);
+    const sink = watch(route, loaded);
     const service = await assembleRoute(runtime, sink);
     // Wait until the route has recorded itself in the database, where other commands look for it.
     await runtime.registration.renewed();

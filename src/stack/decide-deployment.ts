@@ -1,9 +1,9 @@
-import { requestSecondsFor } from '../../../functions/decide-sink-timeouts.ts';
-import { routeDefaults } from '../../runtime/config/settings.ts';
-import { longestRetentionSeconds } from '../../shared/backends/google/safe-resources.ts';
-import type { Environment } from '../../shared/core/options.ts';
-import { delayOptions } from '../../shared/delay/options.ts';
-import type { Route } from './decide-routes.ts';
+import { requestSecondsFor } from '../../functions/decide-sink-timeouts.ts';
+import { routeDefaults } from '../runtime/config/settings.ts';
+import { longestRetentionSeconds } from '../shared/backends/google/safe-resources.ts';
+import type { Environment } from '../shared/core/options.ts';
+import { delayOptions } from '../shared/delay/options.ts';
+import type { Route } from './decide-names.ts';
 import { localQueue, type Resources } from './resources.ts';
 
 // This file gives `dev` the resources and settings that the Terraform module deploys for routes and

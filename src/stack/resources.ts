@@ -1,6 +1,6 @@
-import { codeOf, grpcCode } from '../../shared/backends/google/grpc.ts';
-import { restAt } from '../../shared/backends/google/rest.ts';
-import type { Environment } from '../../shared/core/options.ts';
+import { codeOf, grpcCode } from '../shared/backends/google/grpc.ts';
+import { restAt } from '../shared/backends/google/rest.ts';
+import type { Environment } from '../shared/core/options.ts';
 
 /**
  * The resources to create. Topics and subscriptions have short names; other fields follow the REST
