@@ -1,4 +1,17 @@
-export type RouteFlag = { readonly topic: string; readonly url: string };
+/** A function that posts the messages of a topic to the user's service. */
+export type RouteFlag = {
+  readonly topic: string;
+  readonly url: string;
+  /** Set for the `fifo` function at the end of the chain, which the `dedup` function feeds. */
+  readonly isChain?: true;
+};
+
+/** The functions of the chain and the topics that they read, as the Terraform module names them. */
+export const delay = { name: 'ptk-delay', topic: 'ptk-delayed' } as const;
+export const dedup = { name: 'ptk-dedup', topic: 'ptk-final' } as const;
+const fifo = { name: 'ptk-fifo', topic: 'ptk-dedup-out' } as const;
+
+export const chainTo = (url: string): RouteFlag => ({ topic: fifo.topic, url, isChain: true });
 
 export type Route = RouteFlag & {
   /** The name of the route's subscription, function and consumer. */
@@ -29,14 +42,17 @@ export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[
   const left = new Set(earlier.toSorted((a, b) => Number(b.isActive) - Number(a.isActive)));
   for (const isLike of routeMatchers)
     for (const flag of flags) {
-      const match = [...left].find((route) => route.topic === flag.topic && isLike(flag, route));
+      const match = [...left].find(
+        (route) =>
+          route.topic === flag.topic && route.isChain === flag.isChain && isLike(flag, route),
+      );
       if (!match || names.has(flag)) continue;
       names.set(flag, match.name);
       left.delete(match);
     }
   const taken = new Set(earlier.map(({ name }) => name));
   const given = flags.map((flag) => {
-    const name = names.get(flag) ?? freeName(flag.topic, taken);
+    const name = names.get(flag) ?? (flag.isChain ? fifo.name : freeName(flag.topic, taken));
     taken.add(name);
     return { ...flag, name, isActive: true };
   });

@@ -69,7 +69,7 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
   runtime: [...library, 'runtime'],
   operator: [...library, 'runtime', 'operator'],
   deployable: [...library, 'runtime', 'operator', 'deployable'],
-  stack: [...library, 'runtime', 'emulator', 'deployable', 'stack'],
+  stack: [...library, 'runtime', 'operator', 'emulator', 'deployable', 'stack'],
   console: [...library, 'runtime', 'operator', 'console', 'emulator'],
   command: [
     ...library,

@@ -3,16 +3,21 @@ import { startEmulator } from '../../emulator/server.ts';
 import { lineLog, terminalLog } from '../../runtime/context/log.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
-import { project } from '../../stack/decide-deployment.ts';
-import type { Route } from '../../stack/decide-names.ts';
+import { delay, type Route } from '../../stack/decide-names.ts';
 import { portsOf, saveVariables } from '../command-line/emulator-flags.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { clientVariables, directHosts, isKept } from './decide-environment.ts';
+import {
+  clientVariables,
+  directHosts,
+  isKept,
+  project,
+  redisSettings,
+} from './decide-environment.ts';
 import { hostAdvice, parseHost } from './decide-host.ts';
 import { mayHideList, parseRoutes, shownUrl } from './decide-routes.ts';
 import { consoleUrlOf, type DevEvent, eventLine, readyLines } from './lines.ts';
 import { localConsoleRoutes } from './local-console.ts';
-import { continueRoutes } from './saved-routes.ts';
+import { continueKeyPrefix, continueRoutes } from './saved-routes.ts';
 import { deployStack } from './stack.ts';
 
 /**
@@ -27,7 +32,7 @@ export async function runDev(
   const { json, 'data-dir': dataDir } = flags;
   const ports = portsOf(flags);
   const host = parseHost(flags.host);
-  const given = parseRoutes(flags.route, ports, host);
+  const given = parseRoutes(flags, ports, host);
   // The listeners are never removed, because npx forwards a Ctrl-C that has already arrived here.
   const signalled = new Promise((resolve) => process.on('SIGINT', resolve).on('SIGTERM', resolve));
   const pushLimits = createPushLimits();
@@ -45,6 +50,10 @@ export async function runDev(
   );
   try {
     const env = clientVariables(emulator.env, environment);
+    const redis =
+      flags.chain === undefined
+        ? undefined
+        : redisSettings(environment, continueKeyPrefix(dataDir));
     replaceEnvironment(env, directHosts(env, given));
     const routes = continueRoutes(given, dataDir);
     if (dataDir !== undefined) saveVariables(dataDir, env);
@@ -56,10 +65,14 @@ export async function runDev(
       );
     const report = (event: DevEvent) =>
       print(json ? JSON.stringify(event) : eventLine(event, new Date()));
-    const stack = await deployStack({ emulator, pushLimits, env, routes, log, report });
+    const stack = await deployStack(
+      { project, routes, redis },
+      { emulator, pushLimits, env, log, report },
+    );
     const active = routes.filter(({ isActive }) => isActive);
-    if (json) print(JSON.stringify({ dev: { project, env, console: consoleUrlOf(env) } }));
-    else for (const line of readyLines(env, active, host)) print(line);
+    const chain = flags.chain && { topic: delay.topic, redisPrefix: redis?.COLLECTION_PREFIX };
+    if (json) print(JSON.stringify({ dev: { project, env, console: consoleUrlOf(env), chain } }));
+    else for (const line of readyLines(env, active, host, redis)) print(line);
     warnOfRoutes(routes, log);
     stack.run();
     await Promise.race([signalled.then(stack.stop), emulator.closed]);
@@ -69,12 +82,12 @@ export async function runDev(
 }
 
 function warnOfRoutes(routes: readonly Route[], log: Log): void {
-  for (const { name, topic, url, isActive } of routes) {
+  for (const { name, topic, url, isActive, isChain } of routes) {
     const fields = { route: name, topic, url: shownUrl(url) };
     if (!isActive)
       log.warn(
         fields,
-        'the data folder has a route that was not given; its messages wait until you pass its --route again',
+        `the data folder has ${isChain ? 'a chain' : 'a route'} that was not given; its messages wait until you pass its ${isChain ? '--chain' : '--route'} again`,
       );
     else if (mayHideList(url))
       log.warn(

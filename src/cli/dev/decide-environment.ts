@@ -1,7 +1,8 @@
 import type { Environment } from '../../shared/core/options.ts';
-import { project } from '../../stack/decide-deployment.ts';
 import type { RouteFlag } from '../../stack/decide-names.ts';
 import { localNames } from './decide-host.ts';
+
+export const project = 'local';
 
 /** Values that reset the variables that a shell may have set for another deployment. */
 const neutral = {
@@ -27,6 +28,16 @@ export const clientVariables = (
   STORE: 'firestore',
   ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
 });
+
+/**
+ * The settings with which the chain's `dedup` function keeps its keys in the shell's Redis.
+ * @param keyPrefix separates them from the keys of other runs, and of a real deployment
+ */
+export function redisSettings(shell: Environment, keyPrefix: string): Environment | undefined {
+  const { REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE } = shell;
+  if (!REDIS_URL?.trim()) return undefined;
+  return { REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, COLLECTION_PREFIX: keyPrefix };
+}
 
 /**
  * The value of `no_proxy`: the hosts of the emulator and of routes with `http://` URLs, which a

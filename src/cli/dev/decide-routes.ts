@@ -1,6 +1,6 @@
 import { withoutSecret } from '../../runtime/config/settings.ts';
 import { idRule, topicName } from '../../shared/core/names.ts';
-import type { RouteFlag } from '../../stack/decide-names.ts';
+import { chainTo, dedup, delay, type RouteFlag } from '../../stack/decide-names.ts';
 import { UsageError } from '../command-line/failure.ts';
 import { leadsTo, localNames } from './decide-host.ts';
 
@@ -33,26 +33,24 @@ export function mayHideList(url: string): boolean {
 }
 
 /**
- * Parses the values of `--route`.
+ * Parses the values of `--route` and `--chain`.
  * @param ports the emulator's port for each service
  * @param host the value of `--host`, which allows `http://` for every host
  * @throws UsageError
  */
 export function parseRoutes(
-  values: readonly string[],
+  {
+    route: values,
+    chain,
+  }: { readonly route: readonly string[]; readonly chain?: string | undefined },
   ports: Readonly<Record<string, number>>,
   host?: string,
 ): RouteFlag[] {
-  if (values.length === 0) throw new UsageError(`--route is required, such as --route ${example}`);
-  const routes: RouteFlag[] = [];
-  for (const value of values) {
-    const invalid = (rule: string) =>
-      new UsageError(`--route is "${withoutSecret(value)}"; ${rule}`);
-    const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
-    if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
-    if (isList(topic, address)) throw invalid('it is a list, so repeat --route for each route');
-    if (!topicName.test(topic) || /^goog|\//.test(topic))
-      throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+  if (values.length === 0 && chain === undefined)
+    throw new UsageError(`--route or --chain is required, such as --route ${example}`);
+  const invalidFor = (flag: string, value: string) => (rule: string) =>
+    new UsageError(`${flag} is "${withoutSecret(value)}"; ${rule}`);
+  const checkedUrl = (address: string, invalid: (rule: string) => Error): string => {
     const url = URL.parse(address);
     if (!url || !/^https?:$/.test(url.protocol))
       throw invalid('the URL must be valid, and start with http:// or https://');
@@ -68,9 +66,27 @@ export function parseRoutes(
       throw invalid(
         `the emulator uses port ${portOf(url)} too, so pass another --${service}-port (0 picks a free port)`,
       );
-    if (routes.some((other) => other.topic === topic && other.url === url.href))
+    return url.href;
+  };
+  const routes: RouteFlag[] = [];
+  if (chain !== undefined) {
+    const invalid = invalidFor('--chain', chain);
+    if (isList('', chain)) throw invalid('it is a list, but the chain ends at one URL');
+    routes.push(chainTo(checkedUrl(chain, invalid)));
+  }
+  for (const value of values) {
+    const invalid = invalidFor('--route', value);
+    const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
+    if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
+    if (isList(topic, address)) throw invalid('it is a list, so repeat --route for each route');
+    if (!topicName.test(topic) || /^goog|\//.test(topic))
+      throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+    const url = checkedUrl(address, invalid);
+    const reads = (other: RouteFlag) =>
+      other.topic === topic || (other.isChain && (topic === delay.topic || topic === dedup.topic));
+    if (routes.some((other) => reads(other) && other.url === url))
       throw invalid('it is given twice, which would deliver every message twice');
-    routes.push({ topic, url: url.href });
+    routes.push({ topic, url });
   }
   return routes;
 }

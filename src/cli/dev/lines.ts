@@ -1,6 +1,8 @@
+import type { Environment } from '../../shared/core/options.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import { delay, finalTopicOf, project } from '../../stack/decide-deployment.ts';
-import type { Route } from '../../stack/decide-names.ts';
+import { finalTopicOf } from '../../stack/decide-deployment.ts';
+import { dedup, delay, type Route } from '../../stack/decide-names.ts';
+import { project } from './decide-environment.ts';
 import { isEveryNetwork, isLoopbackName } from './decide-host.ts';
 import { shownUrl } from './decide-routes.ts';
 
@@ -43,21 +45,38 @@ export const consoleUrlOf = (env: Variables): string =>
  * The output once `dev` is ready. The lines can be pasted into a shell.
  * @param host the value of `--host`
  */
-export function readyLines(env: Variables, routes: readonly Route[], host?: string): string[] {
+export function readyLines(
+  env: Variables,
+  routes: readonly Route[],
+  host?: string,
+  redis?: Environment,
+): string[] {
   const consoleUrl = consoleUrlOf(env);
-  const topic = encodeURIComponent(routes[0]?.topic ?? '');
+  const hasChain = routes.some(({ isChain }) => isChain);
+  const topic = encodeURIComponent(hasChain ? delay.topic : (routes[0]?.topic ?? ''));
   const publishUrl = `http://${env.PUBSUB_EMULATOR_HOST}/v1/projects/${project}/topics/${topic}:publish`;
   const message = {
     data: btoa('{"order":1}'),
-    orderingKey: 'order-1',
+    // The delay function cannot keep the order of an ordering key.
+    ...(!hasChain && { orderingKey: 'order-1' }),
     attributes: { 'ptk-key': 'order-1/paid' },
   };
+  const keys = redis
+    ? `Redis at ${URL.parse(redis.REDIS_URL ?? '')?.host}, with the prefix ${redis.COLLECTION_PREFIX}`
+    : 'Firestore';
+  const chainLines = (topic: string) => [
+    `# chain: publish to ${delay.topic}`,
+    `# ${dedup.name}: from ${dedup.topic} to ${topic}, with its keys in ${keys}`,
+  ];
   return [
     ...Object.entries(env).map(([name, value]) => `export ${name}=${quoted(value)}`),
     ...(isEveryNetwork(host)
       ? ["# in other containers, replace 127.0.0.1 with this container's or machine's name"]
       : []),
-    ...routes.map(({ name, topic, url }) => `# ${name}: from ${topic} to ${shownUrl(url)}`),
+    ...routes.flatMap(({ name, topic, url, isChain }) => [
+      ...(isChain ? chainLines(topic) : []),
+      `# ${name}: from ${topic} to ${shownUrl(url)}`,
+    ]),
     `# delay function: from ${delay.topic} to ${finalTopicOf(routes)}, or to the topic in ptk-target`,
     isLoopbackName(new URL(consoleUrl).hostname)
       ? `# web console: ${consoleUrl}`

@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { tryParseJson } from '../../shared/core/json.ts';
@@ -15,6 +16,19 @@ export function continueRoutes(flags: readonly RouteFlag[], dataDir: string | un
   writeFileSync(`${file}.new`, JSON.stringify(routes, null, 2), { mode: 0o600, flush: true });
   renameSync(`${file}.new`, file);
   return routes;
+}
+
+/**
+ * The prefix of the keys in Redis. It lasts as long as the emulator's data, because Redis outlives
+ * that data, and its keys would make the messages of a new run duplicates.
+ */
+export function continueKeyPrefix(dataDir: string | undefined): string {
+  const fresh = `dev-${randomBytes(4).toString('hex')}-`;
+  if (dataDir === undefined) return fresh;
+  const file = join(dataDir, 'redis-prefix');
+  const saved = existsSync(file) && readFileSync(file, 'utf8');
+  if (!saved) writeFileSync(file, fresh, { flush: true });
+  return saved || fresh;
 }
 
 function isRoute(value: unknown): value is Route {

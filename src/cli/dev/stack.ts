@@ -4,15 +4,7 @@ import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
-import {
-  concurrency,
-  delay,
-  project,
-  releasedQueues,
-  resourcesOf,
-  tickMs,
-} from '../../stack/decide-deployment.ts';
-import type { Route } from '../../stack/decide-names.ts';
+import { concurrency, type Deployment, functionsOf } from '../../stack/decide-deployment.ts';
 import { hostDeployables } from '../../stack/deployables.ts';
 import { createResources } from '../../stack/resources.ts';
 import type { DevEvent } from './lines.ts';
@@ -26,16 +18,20 @@ type StackParts = {
    */
   readonly pushLimits: PushLimits;
   readonly env: Environment;
-  readonly routes: readonly Route[];
   readonly log: Log;
   readonly report: (event: DevEvent) => void;
 };
 
-const fullName = (subscription: string) => fullSubscriptionName(subscription, project);
+const tickMs = 5_000;
 
-/** Deploys the routes and the delay function on an emulator. No message is delivered before `run`. */
-export async function deployStack({ emulator, pushLimits, env, routes, log, report }: StackParts) {
-  const functions = [delay, ...routes.filter(({ isActive }) => isActive)].map(({ name }) => name);
+/** Deploys the functions on an emulator. No message is delivered before `run`. */
+export async function deployStack(
+  deployment: Deployment,
+  { emulator, pushLimits, env, log, report }: StackParts,
+) {
+  const fullName = (name: string) => fullSubscriptionName(name, deployment.project);
+  const all = functionsOf(deployment);
+  const functions = all.filter(({ isActive }) => isActive).map(({ name }) => name);
   const setOpen = (name: string, isOpen: boolean) =>
     pushLimits.set(fullName(name), isOpen ? concurrency : 0);
   let schedule: Schedule | undefined;
@@ -46,20 +42,22 @@ export async function deployStack({ emulator, pushLimits, env, routes, log, repo
     setOpen(event.sink.route, event.sink.state === 'up');
     schedule.runNow();
   };
-  const host = await hostDeployables({
-    env,
+  const host = await hostDeployables(deployment, {
+    emulator,
     log,
     isOpen: (name) => pushLimits.of(fullName(name)) > 0,
     watch: (route, sink) => watchedSink(route, sink, onEvent),
   });
-  const resources = resourcesOf(routes, host.origin);
-  await createResources(env, resources);
-  const jobs = await host.start(routes);
 
   const restoreAfterReset = async () => {
     const existing = emulator.pubsub.subscriptions().map(({ name }) => name);
-    if (!functions.every((name) => existing.includes(fullName(name))))
-      await createResources(env, resources);
+    if (functions.every((name) => existing.includes(fullName(name)))) return;
+    await createResources(env, host.resources);
+    if (deployment.redis)
+      log.warn(
+        {},
+        'a reset does not empty Redis, so dedup still drops the keys that it has seen; to start over, restart dev without its data folder',
+      );
   };
   const logged = (job: () => Promise<unknown>) => () =>
     job().catch((error: unknown) => {
@@ -68,23 +66,19 @@ export async function deployStack({ emulator, pushLimits, env, routes, log, repo
 
   return {
     run(): void {
-      // Register as a standby, so that a user's program that handles tasks of these queues gets
-      // them first. Its delayed messages may be in another database.
-      const scope = { queues: releasedQueues, service: '', standby: true };
-      emulator.tasks.serveAppEngine(host.origin, scope);
-      for (const { name } of routes) setOpen(name, false);
+      host.serveTasks();
+      for (const { name } of all) setOpen(name, false);
       for (const name of functions) {
         // Redeliver an earlier run's unanswered pushes now, without waiting for their ack deadline.
         emulator.pubsub.expedite(fullName(name));
         setOpen(name, true);
       }
       pushLimits.releaseOthers();
-      schedule = startSchedule(tickMs, [...jobs, restoreAfterReset].map(logged));
+      schedule = startSchedule(tickMs, [...host.jobs, restoreAfterReset].map(logged));
     },
     async stop(): Promise<void> {
       schedule?.stop();
       schedule = undefined;
-      emulator.tasks.leaveAppEngine(host.origin);
       for (const name of functions) setOpen(name, false);
       await host.stop();
     },

@@ -1,5 +1,4 @@
 import { connect } from 'node:net';
-import type { LoadedSink } from '../../../functions/sink-service.ts';
 import type { Handler } from '../../shared/core/delivery.ts';
 import { errorCodeOf, keptFailureOf, textOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
@@ -27,9 +26,9 @@ const connectTimeoutMs = 5_000;
  */
 export function watchedSink(
   { name: route, topic, url }: Route,
-  { handle: call }: LoadedSink,
+  call: Handler,
   report: (event: DevEvent) => void,
-): LoadedSink {
+): Handler {
   const { clock } = system;
   let isDown = false;
   const watch = async (code: string) => {
@@ -40,7 +39,7 @@ export function watchedSink(
     isDown = false;
     report({ sink: { route, url: shownUrl(url), state: 'up' } });
   };
-  const handle: Handler = async (message, context) => {
+  return async (message, context) => {
     const startedAtMs = clock.monotonicMs();
     const end = (outcome: SinkResult, code?: string, reason?: string) =>
       report({
@@ -59,7 +58,7 @@ export function watchedSink(
         },
       });
     try {
-      await (call as Handler)(message, context);
+      await call(message, context);
     } catch (error) {
       const { code } = keptFailureOf(error);
       const reason = code.startsWith('HTTP_') ? undefined : textOf(error);
@@ -70,7 +69,6 @@ export function watchedSink(
     }
     return end('delivered');
   };
-  return { handle };
 }
 
 function isListening(url: URL): Promise<boolean> {

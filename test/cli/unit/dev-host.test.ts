@@ -10,7 +10,7 @@ import type { Emulator } from '../../../src/emulator/server.ts';
 // No test in this file opens a socket.
 
 const routeTo = (url: string, host?: string) =>
-  parseRoutes([`orders=${url}`], { firestore: 8080 }, host);
+  parseRoutes({ route: [`orders=${url}`] }, { firestore: 8080 }, host);
 
 test.each(['', '0.0.0.0:8085', 'http://dev'])('--host %j is rejected by name', (value) => {
   expect(() => parseHost(value)).toThrow(`--host is "${value}"; it must be an address`);

@@ -3,7 +3,7 @@ import { mayHideList, parseRoutes } from '../../../src/cli/dev/decide-routes.ts'
 import { finalTopicOf } from '../../../src/stack/decide-deployment.ts';
 import { nameRoutes, type Route } from '../../../src/stack/decide-names.ts';
 
-const parsed = (...values: string[]) => parseRoutes(values, { firestore: 8080 });
+const parsed = (...values: string[]) => parseRoutes({ route: values }, { firestore: 8080 });
 
 describe('--route', () => {
   test('is split at its first equals sign', () => {
@@ -13,7 +13,7 @@ describe('--route', () => {
   });
 
   test.each([
-    [[], '--route is required'],
+    [[], '--route or --chain is required'],
     [['http://localhost/?token=secret'], '"http://localhost/?token=…"; it must be TOPIC=URL'],
     [['orders=http://localhost/a,refunds=http://localhost/b'], 'repeat --route'],
     [['ab=http://localhost'], 'the topic must have 3 to 255'],
