@@ -3,17 +3,13 @@ import { runCli } from '../../../src/cli/program.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
+import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { hangMs } from '../../support/time/until.ts';
 
 async function stoppedEmulator() {
-  const emulator = await startEmulator();
+  const ports = { pubsub: await freePort(), firestore: await freePort(), tasks: await freePort() };
+  const emulator = await startEmulator({ ports });
   const environment: Environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop' };
-  const portOf = (name: string) => Number(environment[`${name}_EMULATOR_HOST`]?.split(':').at(-1));
-  const ports = {
-    pubsub: portOf('PUBSUB'),
-    firestore: portOf('FIRESTORE'),
-    tasks: portOf('CLOUD_TASKS'),
-  };
   await emulator.close();
   return { environment, ports };
 }
