@@ -30,10 +30,7 @@ export async function startFifo(environment: Environment, folder: string): Promi
   return httpFunction(withCopyCleanup(runtime, service));
 }
 
-function streamRulesOf({
-  config: { settings, tuning, preset },
-  publisher,
-}: Configured): FifoConfig {
+function streamRulesOf({ config: { settings, tuning }, publisher }: Configured): FifoConfig {
   const { FIFO_START_AT: startAt } = settings;
   const onPoison = {
     block: 'block',
@@ -44,8 +41,7 @@ function streamRulesOf({
   const { maxAttempts, ...options } = readOptions(fifoOptions, {}, tuning);
   return {
     options: { ...options, ...(tuning.FIFO_MAX_ATTEMPTS?.trim() && { maxAttempts }) },
-    // A route always parks, as `receive` does, so its subscription may have ordering enabled.
-    ...(!preset.isRoute && { early: settings.FIFO_EARLY }),
+    early: settings.FIFO_EARLY,
     ...(settings.FIFO_ON_POISON && { onPoison: onPoison[settings.FIFO_ON_POISON] }),
     onNewEpoch: settings.FIFO_ON_NEW_EPOCH,
     ...(startAt !== '' && { startAt: startAt === 'first-seen' ? 'firstSeen' : Number(startAt) }),

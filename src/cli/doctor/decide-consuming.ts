@@ -3,7 +3,6 @@ import {
   checkBackOff,
   checkFifoSubscription,
   checkKeys,
-  checkStreamAttempts,
   type SubscriptionFacts,
 } from '../../shared/backends/transports/subscription.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -17,7 +16,7 @@ const hasVariable = ({ environment }: SoundSettings, pattern: RegExp): boolean =
 
 export function consumingOf(sound: SoundSettings, kind: FunctionKind | undefined): Consuming {
   const { dedup, fifo } = sound.numbers;
-  const hasStreams = kind === undefined ? hasVariable(sound, /^FIFO_/) : kind === 'fifo';
+  const hasStreams = kind ? kind === 'fifo' || kind === 'route' : hasVariable(sound, /^FIFO_/);
   const early = sound.settings.FIFO_EARLY === 'nack' ? 'nack' : 'park';
   return {
     kind,
@@ -36,10 +35,6 @@ export const hasVariablesOf = (sound: SoundSettings, subscription: string): bool
 export function mismatchesOf(facts: SubscriptionFacts, { kind, fifo, ...dedup }: Consuming) {
   // The delay function stores no deduplication keys, so only the back-off needs a check.
   if (kind === 'delay') return checkBackOff(facts);
-  const general = [...checkKeys(facts, dedup), ...checkBackOff(facts)];
-  // A route function always stores out-of-order messages instead of nacking them, so its
-  // subscription may have ordering enabled.
-  if (kind === 'route')
-    return [...general, ...checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs })];
-  return [...general, ...(fifo ? checkFifoSubscription(facts, fifo) : [])];
+  const ofStreams = fifo ? checkFifoSubscription(facts, fifo) : [];
+  return [...checkKeys(facts, dedup), ...checkBackOff(facts), ...ofStreams];
 }

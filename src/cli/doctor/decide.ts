@@ -263,7 +263,7 @@ export function changeFor(
       return fixes.keepDeadLetters(name);
     case 'removeOrdering':
       // Pub/Sub cannot change the ordering of an existing subscription.
-      return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, topic, 'function')}`;
+      return `${fixes.deleteSubscription(name)} && ${fixes.createSubscription(name, topic, 'unordered')}`;
   }
 }
 

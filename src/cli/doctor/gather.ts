@@ -235,8 +235,10 @@ function withFunctionSettings(
   const own = functions.find((one) => shortName(one.subscription) === shortName(name));
   if (!found.value) {
     const isOfShell = registeredTopic === undefined && hasVariablesOf(shell, name);
-    const isOfFunction = own || isOfShell || functionKindOf(name, '', registry);
-    return isOfFunction ? { ...subscription, use: 'function' } : subscription;
+    const sound = own?.sound ?? (isOfShell ? shell : undefined);
+    const kind = own?.kind ?? functionKindOf(name, '', registry);
+    const isUnordered = kind === 'delay' || sound?.settings.FIFO_EARLY === 'nack';
+    return isUnordered ? { ...subscription, use: 'unordered' } : subscription;
   }
   if (own) return { name, found, consuming: consumingOf(own.sound, own.kind) };
   const { push, topic } = found.value;

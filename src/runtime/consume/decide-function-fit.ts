@@ -65,6 +65,7 @@ export function decideFunctionFit(
   const { fifo } = consumer;
   const mustPark =
     fifo?.early === 'nack' &&
+    !facts.ordering &&
     checkStreamAttempts(facts, { early: 'nack', leaseMs: dedup.leaseMs }).some(
       ({ level }) => level === 'refuse',
     );

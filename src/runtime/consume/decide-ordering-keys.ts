@@ -1,6 +1,5 @@
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { isDeadLetter } from '../../shared/failures/redrive/restore.ts';
 
 type FunctionFacts = {
   /** Whether the subscription has ordering enabled; `undefined` if that is unknown. */
@@ -24,27 +23,9 @@ export function orderingWarningOf(
       ? undefined
       : `ordering key not honoured: a message with ${attribute.stream} follows only the order of its stream; use the stream's name as the ordering key, or set no ordering key`;
   return hasOrdering === false
-    ? 'ordering key not honoured: the subscription has no message ordering; deploy a route, whose subscription has ordering enabled'
+    ? 'ordering key not honoured: the subscription has no message ordering; number the messages in a stream, or drain the subscription and create it again with message ordering'
     : undefined;
 }
-
-/** The same for the delay function, whose tasks run in any order. A stream is sorted afterwards. */
-export const delayOrderingWarningOf = ({
-  orderingKey,
-  attributes,
-}: Pick<Message, 'orderingKey' | 'attributes'>): string | undefined =>
-  orderingKey === '' || attribute.stream in attributes
-    ? undefined
-    : "ordering key not honoured: the delay function publishes messages in any order; publish to a route's topic, or number the messages in a stream";
-
-/**
- * Whether only its ordering key could order a message in the library. A dead letter keeps its
- * ordering key, but has already left its order, also if it is redriven outside its stream.
- */
-export const reliesOnOrderingKey = (message: Pick<Message, 'attributes'>): boolean =>
-  !(attribute.stream in message.attributes) &&
-  !(attribute.formerStream in message.attributes) &&
-  !isDeadLetter(message);
 
 /** Names the subscription, so that each subscription of a process gets its own warning. */
 export const libraryOrderingWarningOf = (subscription: string): string =>

@@ -43,7 +43,7 @@ export function checkFits(
   facts: SubscriptionFacts,
   { mode, dedup, fifo }: ResolvedConsumer,
 ): void {
-  // Only the fifo function sets `early`, and without stored retries it relies on the subscription.
+  // Only a function sets `early`, and without stored retries it relies on the subscription.
   const ofStreams = fifo?.early
     ? checkFifoSubscription(facts, { early: fifo.early, leaseMs: fifo.options?.leaseMs ?? 0 })
     : checkStreamAttempts(facts, { early: 'park', leaseMs: dedup.leaseMs });

@@ -133,7 +133,7 @@ export interface Resources {
 }
 
 export function createResources(
-  { projectId, mayCreate, isLocal, deadLetterTopic, platform, preset }: Config,
+  { projectId, mayCreate, isLocal, deadLetterTopic, platform, preset, settings: own }: Config,
   { broker, tasks, system, log, emulator }: Omit<Ports<unknown>, 'store'>,
 ): Resources {
   const deadLetters = fullTopicName(deadLetterTopic ?? defaultDeadLetterTopic, projectId);
@@ -242,7 +242,7 @@ export function createResources(
   const safeSettingsFor = (topic: string) =>
     fullTopicName(topic, projectId) === deadLetters
       ? safeSubscription('deadLetters')
-      : safeSubscription(preset.isFunction ? 'function' : 'subscriber');
+      : safeSubscription(own.FIFO_EARLY === 'nack' ? 'unordered' : 'subscriber');
 
   const warnOfMissingSubscription = (
     name: string,

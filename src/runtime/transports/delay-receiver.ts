@@ -4,11 +4,9 @@ import type { VerdictHandler } from '../../shared/core/delivery.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
 import { delayConsumer } from '../../shared/core/names.ts';
-import { warnOnce } from '../../shared/core/warn-once.ts';
 import { createDelay } from '../../shared/delay/on-message.ts';
 import { duringRequests } from '../../shared/execution/scheduling/request-driver.ts';
 import { expireEveryMs, expirySource } from '../background/expiry.ts';
-import { delayOrderingWarningOf } from '../consume/decide-ordering-keys.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import { type DeadLetterContext, deadLettersOf } from '../context/dead-letters.ts';
 import { lookUpPauseMs } from '../context/decide-look-ups.ts';
@@ -49,8 +47,6 @@ export async function openDelayReceiver<Transaction>(
   });
   if (!handlerless) runtime.registration.delays(parts.release);
   const handleAndNote: VerdictHandler = (message, context) => {
-    const warning = delayOrderingWarningOf(message);
-    if (warning) warnOnce(runtime.log, warning);
     // No message waits for the look-up. An instance that loses its CPU continues in its next request.
     if (onInput) void noteInput(message.subscription);
     return handle(message, context);

@@ -23,6 +23,7 @@ import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent } from '../dedup/idempotent.ts';
+import { reliesOnOrderingKey, unorderedDelay } from '../failures/redrive/restore.ts';
 import { withAttributes } from '../outbox/decide.ts';
 import {
   allowedTarget,
@@ -90,7 +91,8 @@ const furthestTaskMs = 720 * 3_600_000;
 /**
  * Creates the delay handler. A message with a due time becomes one task, however often it is
  * delivered. A message without a due time is forwarded immediately, unless `defaultMs` is set. A
- * message with `ptk-cancel` cancels the delayed message of that id, and is not forwarded.
+ * message with `ptk-cancel` cancels the delayed message of that id, and is not forwarded. A
+ * message with an ordering key and no stream becomes a dead letter.
  * @example
  * const handle = createDelay({ ledger, publisher, finalTopic: 'reminders', scheduler, queues: [queue], system, log });
  * const pull = startPull({ subscription, handle, deadLetters, system, log });
@@ -141,6 +143,12 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const publishTimeMs = firstPublishedMs(message);
     const plan = planDelay({ ...message, publishTimeMs }, clock.nowMs(), rules);
     const outgoing = withoutInstructions(forwarded(message, key));
+    if (plan.kind === 'now' && (await isThere(message, target))) return ack('processed');
+    // Even a message without a delay could overtake an earlier one.
+    if (message.orderingKey && reliesOnOrderingKey(message))
+      throw malformed(
+        `${unorderedDelay}; number the messages with ${attribute.stream} and ${attribute.sequence}, publish them to a route's topic, or remove the ordering key. A retry of this dead letter removes it`,
+      );
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
     const released = messageToRelease(outgoing);
@@ -200,13 +208,12 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     return count === 0 || (count < maxPasses && !(await isThere(message, target))) ? defaultMs : 0;
   };
 
-  /** Forwards a message, unless it is already in its target topic or is looping. */
+  /** Forwards a message, unless it is looping. */
   const publishNow = async (
     message: Message,
     outgoing: OutgoingMessage,
     target: string,
   ): Promise<Verdict> => {
-    if (await isThere(message, target)) return ack('processed');
     const pass = passOf(message);
     // A tombstone would loop too, so none is published.
     if (pass === undefined)

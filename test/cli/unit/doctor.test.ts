@@ -485,7 +485,7 @@ describe('a subscription setting that consumers reject or warn about', () => {
 
   test.each(unfit)('%j is fixed by %s', (facts, command) => {
     const its = found(facts);
-    const mismatches = mismatchesOf(its.facts, { ...rules, fifo });
+    const mismatches = mismatchesOf(its.facts, { ...rules, fifo: { ...fifo, early: 'nack' } });
     expect(mismatches.map(({ fix }) => changeFor(fix, 's', its, fixes))).toContain(command);
   });
 });

@@ -69,8 +69,8 @@ async function setUp() {
       onTestFinished(delay.kill);
       return delay;
     },
-    publish: (attributes: Record<string, string>) =>
-      delayed.publishMessage({ data: Buffer.from('body'), attributes }),
+    publish: (attributes: Record<string, string>, orderingKey = '') =>
+      delayed.publishMessage({ data: Buffer.from('body'), attributes, orderingKey }),
     untilAcked: () => expect.poll(() => held('delay')).toEqual([]),
     list: async () => (await command(['list'])).flatMap(({ deadLetter }) => deadLetter ?? []),
     run: async (args: string[], variables = {}) =>
@@ -180,3 +180,14 @@ test.each(['App Engine', 'a function'])(
     expect(held('final')).toMatchObject([{ attributes: { 'ptk-key': 'a' } }]);
   },
 );
+
+test('a message that relies on its ordering key is a dead letter, and a retry delivers it', async () => {
+  const { startDelay, publish, untilAcked, held, list, run } = await setUp();
+  await startDelay();
+  await publish({ 'ptk-key': 'a' }, 'sales');
+  await untilAcked();
+  const [letter] = await list();
+  expect([letter.key, letter.reason, held('final')]).toEqual(['a', 'malformed', []]);
+  expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
+  await expect.poll(() => held('final')).toMatchObject([{ attributes: { 'ptk-key': 'a' } }]);
+});

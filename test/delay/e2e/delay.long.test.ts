@@ -83,11 +83,13 @@ async function expectOneTask(body: string, deliveries: number): Promise<void> {
 describe('delay, from topic to topic', () => {
   test('a message arrives intact when due, and not before', async () => {
     const data = Buffer.from([0x00, 0xff, 0x80]);
+    const position = { 'ptk-stream': 'o', 'ptk-seq': '1', 'ptk-epoch': '1' };
     const dueAtMs = Date.parse(new Date().toISOString()) + 700;
     const attributes = {
       'ptk-deliver-at': new Date(dueAtMs).toISOString(),
       'ptk-key': 'k1',
       own: 'grüße',
+      ...position,
     };
     const messageId = await pubsub
       .topic('source', { messageOrdering: true })
@@ -100,6 +102,7 @@ describe('delay, from topic to topic', () => {
     const travels = {
       'ptk-key': 'k1',
       own: 'grüße',
+      ...position,
       'ptk-delay-count': '1',
       'ptk-origin-id': messageId,
     };

@@ -51,11 +51,13 @@ afterAll(async () => {
 describe('delay without a handler', () => {
   test('the task publishes by itself, when the message is due and not before, whole', async () => {
     const data = Buffer.from([0x00, 0xff, 0x80]);
+    const position = { 'ptk-stream': 'o', 'ptk-seq': '1', 'ptk-epoch': '1' };
     const dueAtMs = Date.now() + 700;
     const attributes = {
       'ptk-deliver-at': new Date(dueAtMs).toISOString(),
       'ptk-key': 'k1',
       own: 'grüße',
+      ...position,
     };
     const messageId = await pubsub
       .topic('source', { messageOrdering: true })
@@ -66,6 +68,7 @@ describe('delay without a handler', () => {
     const travels = {
       'ptk-key': 'k1',
       own: 'grüße',
+      ...position,
       'ptk-delay-count': '1',
       'ptk-origin-id': messageId,
     };

@@ -3,7 +3,7 @@ import { day, delayStacks, hour, minute, second } from '../support/emulator-dela
 
 const { time, open } = await delayStacks();
 const body = Buffer.from([0x00, 0xff, 0x80]);
-const own = { 'ptk-key': 'k', own: 'grüße' };
+const own = { 'ptk-key': 'k', own: 'grüße', 'ptk-stream': 'o', 'ptk-seq': '1', 'ptk-epoch': '1' };
 const ledgered = { 'ptk-delay-id': 'order-7' };
 const stampsOf = (messageId: string, sentAtMs: number) => ({
   'ptk-origin-id': messageId,

@@ -12,7 +12,9 @@ const setUp = () =>
 describe('a handlerless task', () => {
   test('carries a publish request for the message, without its scheduling attributes', async () => {
     const { bodies, tasks, delay } = setUp();
+    const position = { 'ptk-stream': 'o', 'ptk-seq': '1', 'ptk-epoch': '1' };
     const attributes = {
+      ...position,
       a: 'é',
       'ptk-key': 'k',
       'ptk-delay-ms': '5000',
@@ -32,7 +34,7 @@ describe('a handlerless task', () => {
         messages: [
           {
             data: 'AP8=',
-            attributes: { a: 'é', 'ptk-key': 'k', 'ptk-delay-count': '3', ...origin },
+            attributes: { a: 'é', 'ptk-key': 'k', 'ptk-delay-count': '3', ...position, ...origin },
             orderingKey: 'o',
           },
         ],

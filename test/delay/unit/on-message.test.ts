@@ -333,3 +333,35 @@ describe('with every delayed message in the ledger', () => {
     expect(topics.map(([, { attributes }]) => attributes['ptk-delay-count'])).toEqual(['1', '2']);
   });
 });
+
+describe('a message with an ordering key', () => {
+  const keyed = (attributes: Record<string, string>) =>
+    testMessage({ orderingKey: 'sales', attributes: { 'ptk-key': 'k', ...attributes } });
+  const later = { 'ptk-delay-ms': '60000' };
+
+  test.each([{}, later, { ...later, 'ptk-delay-id': 'a' }])(
+    'and the attributes %j becomes a dead letter that names the fix',
+    async (attributes) => {
+      const { topics, tasks, delay } = setUp();
+      expect(await delay(keyed(attributes), context)).toMatchObject({
+        kind: 'deadLetter',
+        reason: 'malformed',
+        detail: expect.stringMatching(/cannot keep the order.*ptk-stream and ptk-seq/),
+      });
+      expect([topics, tasks.size]).toEqual([[], 0]);
+    },
+  );
+
+  test.each([
+    ['has a stream', { ...later, 'ptk-stream': 's', 'ptk-seq': '1', 'ptk-epoch': '1' }],
+    ['is a cancellation', { 'ptk-cancel': 'a' }],
+  ])('is followed if it %s', async (_, attributes) => {
+    expect(await setUp().delay(keyed(attributes), context)).toMatchObject({ kind: 'ack' });
+  });
+
+  test('is refused on its target topic only if it has a delay', async () => {
+    const { delay } = setUpDelay({ topicOf: async () => 'projects/test/topics/final' });
+    expect(await delay(keyed({}), context)).toMatchObject({ kind: 'ack' });
+    expect(await delay(keyed(later), context)).toMatchObject({ kind: 'deadLetter' });
+  });
+});

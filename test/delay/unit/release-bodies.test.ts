@@ -205,12 +205,13 @@ describe('a large message', () => {
   const setUp = async (bytes: number) => {
     const data = Buffer.alloc(bytes, 'grüße');
     const world = setUpDelay(unentered);
-    expect(
-      await world.delay(testMessage({ data, attributes: delayed, orderingKey: 'o' }), context),
-    ).toEqual({
-      kind: 'ack',
-      reason: 'scheduled',
-    });
+    const attributes = { ...delayed, 'ptk-stream': 'o', 'ptk-seq': '1', 'ptk-epoch': '1' };
+    expect(await world.delay(testMessage({ data, attributes, orderingKey: 'o' }), context)).toEqual(
+      {
+        kind: 'ack',
+        reason: 'scheduled',
+      },
+    );
     return { ...world, data, payload: world.bodies()[0].payload };
   };
 

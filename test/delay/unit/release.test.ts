@@ -193,7 +193,6 @@ describe('attempts', () => {
         messageId: '5',
         data: 'x',
         attributes: { a: 'b', ...delayed },
-        orderingKey: 'o',
       });
       await delay(message, context);
       failure.publish = later;
@@ -212,7 +211,7 @@ describe('attempts', () => {
             ...letter,
             data: Buffer.from('x'),
             attributes: { a: 'b', 'ptk-key': 'k', ...origin, 'ptk-delay-count': '1' },
-            orderingKey: 'o',
+            orderingKey: '',
           },
           reason: 'attempts',
           detail: `${attempt} dispatches failed, the last one: later`,

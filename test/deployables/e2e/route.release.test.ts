@@ -3,16 +3,21 @@ import { type Answer, numbered, sinkFunctions } from '../support/sink-functions.
 
 const { deployed, waitingKeys } = sinkFunctions();
 const route = (answer: Answer, variables = {}, filter = '') =>
-  deployed('route', answer, variables, { isOrdered: true, maxDeliveryAttempts: 100, filter });
+  deployed('route', answer, variables, { isOrdered: true, filter });
 
-test('an early message does not block a predecessor with the same ordering key, whatever its size', async () => {
-  const { publish, keys, logged } = await route(() => 204);
-  await publish('third', numbered('s', 3), 's', Buffer.alloc(1_100_000));
-  await publish('second', numbered('s', 2), 's');
-  await publish('first', numbered('s', 1), 's');
-  await expect.poll(keys).toEqual(['first', 'second', 'third']);
-  expect(logged('ordering key not honoured')).toEqual([]);
-});
+const ordering = ['route', 'fifo'] as const;
+
+test.each(ordering)(
+  '%s: an early message of any size does not block a predecessor with its ordering key',
+  async (name) => {
+    const { publish, keys, logged } = await deployed(name, () => 204, {}, { isOrdered: true });
+    await publish('third', numbered('s', 3), 's', Buffer.alloc(1_100_000));
+    await publish('second', numbered('s', 2), 's');
+    await publish('first', numbered('s', 1), 's');
+    await expect.poll(keys).toEqual(['first', 'second', 'third']);
+    expect(logged('ordering key not honoured')).toEqual([]);
+  },
+);
 
 test('only 422 gives a message up, and an ordering key waits for the retries of other statuses', async () => {
   const { ptk, publish, keys, deliveryAttempts } = await route((key, earlier) =>
@@ -32,13 +37,16 @@ test('a stream continues past a message that the filter excludes', async () => {
   await expect.poll(keys).toEqual(['0', '2']);
 });
 
-test("an ordering key waits beyond the dead-letter policy's attempts", async () => {
-  const answer: Answer = (key, earlier) => (key === 'first' && earlier < 5 ? 400 : 204);
-  const plan = { isOrdered: true, maxDeliveryAttempts: 5 };
-  const { publish, keys } = await deployed('route', answer, {}, plan);
+test('fifo keeps the order of an ordering key without a queue too', async () => {
+  const answer: Answer = (key, earlier) => (key === 'first' && earlier < 2 ? 500 : 204);
+  const { publish, keys } = await deployed(
+    'fifo',
+    answer,
+    { TASK_QUEUES: '' },
+    { isOrdered: true },
+  );
   for (const key of ['first', 'second']) await publish(key, {}, 'order');
-  await expect.poll(keys).toContain('second');
-  expect(keys()).toEqual([...Array(6).fill('first'), 'second']);
+  await expect.poll(keys).toEqual(['first', 'first', 'first', 'second']);
 });
 
 test('a duplicate of a refused message stays a dead letter until an operator retries it', async () => {

@@ -22,7 +22,7 @@ const untilStored = () => expect.poll(() => backlog('billing')).toBe(0);
  * running.
  */
 async function route(answer: Answer, variables = {}) {
-  const setup = await prepared(answer, variables, { isOrdered: true, maxDeliveryAttempts: 100 });
+  const setup = await prepared(answer, variables, { isOrdered: true });
   const runtime = openRuntime(configOf('route', setup.settings), {
     log: silentLog,
     emulator: emulator(),

@@ -161,7 +161,7 @@ describe('a subscription under fifo', () => {
 
   test.each<[string, object, Partial<FifoSubscriptionRules>, string[]]>([
     ['without ordering or a dead-letter policy is accepted', {}, {}, []],
-    ['push with ordering is refused', { isPush: true, ordering: true }, {}, ['refuse']],
+    ['push with ordering is accepted', { isPush: true, ordering: true }, {}, []],
     ['pull with ordering is accepted if early messages are parked', { ordering: true }, {}, []],
     [
       'pull with ordering is rejected if early messages are nacked',

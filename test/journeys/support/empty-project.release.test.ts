@@ -44,7 +44,7 @@ test('a subscription needs its topic, and gets the settings that pages and error
   await run(`${gcloud.createTopic('orders')}\n${gcloud.createTopic('dead')}\n${create}`);
   await run(section('docs/recovery.md', 'Retain acked messages').block('sh'));
   await run(
-    gcloud.updateSubscription('billing', safeSubscription('function').flags, {
+    gcloud.updateSubscription('billing', safeSubscription('unordered').flags, {
       topic: 'dead',
       attempts: 7,
     }),

@@ -1,8 +1,5 @@
 import { expect, test } from 'vitest';
-import {
-  delayOrderingWarningOf,
-  orderingWarningOf,
-} from '../../../src/runtime/consume/decide-ordering-keys.ts';
+import { orderingWarningOf } from '../../../src/runtime/consume/decide-ordering-keys.ts';
 
 const keyed = { orderingKey: 'a', attributes: {} };
 const inStream = (stream: string) => ({ ...keyed, attributes: { 'ptk-stream': stream } });
@@ -12,10 +9,4 @@ test("a route warns only about an ordering key that differs from its message's s
   expect(orderingWarningOf(keyed, route)).toBeUndefined();
   expect(orderingWarningOf(inStream('a'), route)).toBeUndefined();
   expect(orderingWarningOf(inStream('b'), route)).toContain('only the order of its stream');
-});
-
-test('the delay function warns about an ordering key outside a stream', () => {
-  expect(delayOrderingWarningOf(keyed)).toContain("publish to a route's topic");
-  expect(delayOrderingWarningOf(inStream('a'))).toBeUndefined();
-  expect(delayOrderingWarningOf({ ...keyed, orderingKey: '' })).toBeUndefined();
 });

@@ -77,7 +77,7 @@ test.each<[boolean | 'unknown', Sent[], string[]]>([
     false,
     [keyed, keyed],
     [
-      'the subscription has no message ordering; deploy a route, whose subscription has ordering enabled',
+      'the subscription has no message ordering; number the messages in a stream, or drain the subscription and create it again with message ordering',
     ],
   ],
   [

@@ -57,13 +57,13 @@ export const ordering = {
 };
 
 /** What a subscription is for. */
-export type SubscriptionUse = 'subscriber' | 'function' | 'deadLetters';
+export type SubscriptionUse = 'subscriber' | 'unordered' | 'deadLetters';
 
 /**
  * Dead letters wait for an operator, so their subscription has the maximum retention. It has no
  * retry policy, because the back-off would hide each dead letter after it is inspected, and no
- * ordering, which would hide all but the first of an ordering key. A function's subscription has no
- * ordering either: the fifo function may nack an early message, which would block its predecessor.
+ * ordering, which would hide all but the first of an ordering key. `unordered` is for the delay
+ * function, and for a consumer that nacks early messages, which would block their predecessors.
  */
 export function safeSubscription(
   use: SubscriptionUse,
@@ -80,7 +80,7 @@ export function safeSubscription(
   const retries = safeRetries(minimumSeconds);
   const fields = { ...retries.fields, ...noExpiry.fields };
   const flags = `${retries.flags} ${noExpiry.flags}`;
-  return use === 'function'
+  return use === 'unordered'
     ? { fields, flags }
     : { fields: { ...fields, ...ordering.fields }, flags: `${flags} ${ordering.flags}` };
 }

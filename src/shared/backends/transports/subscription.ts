@@ -148,18 +148,13 @@ export function checkFifoSubscription(
   facts: SubscriptionFacts,
   rules: FifoSubscriptionRules,
 ): Mismatch[] {
-  const { ordering, isPush, retryPolicy } = facts;
   const { findings, refuse, warn } = createFindings();
-  const inFront = 'a nacked early message blocks its predecessor forever';
-  if (ordering && isPush)
-    refuse(`message ordering is on; on push ${inFront}`, { change: 'removeOrdering' });
-  // With `park`, a buffered early message is eventually parked, so it cannot block its predecessor
-  // forever.
-  if (ordering && !isPush && rules.early === 'nack')
-    refuse(`message ordering is on; ${inFront}, so early must be park`, {
-      change: 'removeOrdering',
-    });
-  if (!retryPolicy)
+  if (facts.ordering && rules.early === 'nack')
+    refuse(
+      'message ordering is on; a nacked early message blocks its predecessor forever, so early must be park',
+      { change: 'removeOrdering' },
+    );
+  if (!facts.retryPolicy)
     warn(
       'retryPolicy is not set; a failed message is redelivered immediately and can use up its attempts during a short outage',
       { change: 'addBackOff' },

@@ -15,6 +15,9 @@ const sequenceAttributes: readonly string[] = [
   attribute.source,
 ];
 
+/** Begins the reason why the delay function refuses an ordering key (**wire**). */
+export const unorderedDelay = 'the delay function cannot keep the order of an ordering key';
+
 /**
  * The message as it was before dead-lettering, with its original key and first publish time, so
  * that two redrives publish the same message.
@@ -34,7 +37,10 @@ export function restoreMessage(info: DeadLetterInfo): OutgoingMessage {
       [attribute.originTime]: new Date(firstPublishedMs).toISOString(),
     }),
   };
-  return { ...deadLetter.message, attributes: withOriginalSchedule(known, info) };
+  const { orderingKey: _, ...unordered } = deadLetter.message;
+  // The delay function would refuse it again.
+  const message = info.detail.includes(unorderedDelay) ? unordered : deadLetter.message;
+  return { ...message, attributes: withOriginalSchedule(known, info) };
 }
 
 /**
@@ -74,6 +80,15 @@ export const isDeadLetter = ({ attributes }: Pick<OutgoingMessage, 'attributes'>
   attribute.deadReason in attributes ||
   deadLetterPolicyAttributes[redrivenAttribute in attributes ? 'attempts' : 'subscription'] in
     attributes;
+
+/**
+ * Whether only an ordering key could order a message. A dead letter keeps its ordering key, but has
+ * already left its order, also if it is redriven outside its stream.
+ */
+export const reliesOnOrderingKey = (message: Pick<OutgoingMessage, 'attributes'>): boolean =>
+  !(attribute.stream in message.attributes) &&
+  !(attribute.formerStream in message.attributes) &&
+  !isDeadLetter(message);
 
 export const withoutSequence = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,
