@@ -2,14 +2,13 @@ import { PubSub } from '@google-cloud/pubsub';
 
 const dataset = process.argv[2];
 const pubsub = new PubSub();
-for (const [index, step] of ['extract', 'load', 'announce'].entries())
-  await pubsub.topic('ptk-delayed').publishMessage({
+const topic = pubsub.topic('ptk-final', { messageOrdering: true });
+for (const step of ['extract', 'load', 'announce'])
+  await topic.publishMessage({
     json: { dataset, step },
+    orderingKey: dataset,
     attributes: {
       'ptk-key': `${dataset}/${step}`,
-      'ptk-stream': dataset,
-      'ptk-seq': String(index + 1),
-      'ptk-epoch': '1',
       ...(step === 'load' && { 'ptk-delay-ms': '5000' }),
     },
   });
