@@ -17,6 +17,7 @@ import { hostAdvice, parseHost } from './decide-host.ts';
 import { mayHideList, parseRoutes, shownUrl } from './decide-routes.ts';
 import { consoleUrlOf, type DevEvent, eventLine, readyLines } from './lines.ts';
 import { localConsoleRoutes } from './local-console.ts';
+import { checkRedisConnection } from './redis.ts';
 import { continueKeyPrefix, continueRoutes } from './saved-routes.ts';
 import { deployStack } from './stack.ts';
 
@@ -63,6 +64,7 @@ export async function runDev(
         { host },
         'dev has no authentication; anyone who can reach this address can read and change all data, and make dev send requests',
       );
+    if (redis) await checkRedisConnection(redis, log);
     const report = (event: DevEvent) =>
       print(json ? JSON.stringify(event) : eventLine(event, new Date()));
     const stack = await deployStack(

@@ -34,8 +34,11 @@ export const clientVariables = (
  * @param keyPrefix separates them from the keys of other runs, and of a real deployment
  */
 export function redisSettings(shell: Environment, keyPrefix: string): Environment | undefined {
-  const { REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE } = shell;
-  if (!REDIS_URL?.trim()) return undefined;
+  const { REDIS_CLUSTER, REDIS_CA_FILE } = shell;
+  const REDIS_URL = shell.REDIS_URL?.trim();
+  if (!REDIS_URL) return undefined;
+  if (!/^rediss?:$/.test(URL.parse(REDIS_URL)?.protocol ?? ''))
+    throw new Error('REDIS_URL must be a valid URL that starts with redis:// or rediss://');
   return { REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, COLLECTION_PREFIX: keyPrefix };
 }
 
