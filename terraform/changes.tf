@@ -23,6 +23,14 @@ locals {
     }
   ]...)
 
+  # Naming a topic in an input, or removing the function or route that it was created for, takes it out of the configuration.
+  lasting_of_topics = {
+    for topic in local.used_topics : topic => {
+      lost  = contains(local.made_topic_ids, topic) ? "the topic must be imported, and a destroy would then delete it" : "the topic would be deleted while it is in use. To manage it elsewhere, first remove it from the state with terraform state rm"
+      value = contains(local.made_topic_ids, topic) ? "created by this module" : "not created by this module"
+    }
+  }
+
   # Inputs that cannot change without losing data. Null means not in use.
   lasting = {
     "project_id"                  = { lost = local.anew.all, value = var.project_id }
@@ -31,10 +39,10 @@ locals {
     "topics.final"                = { lost = local.anew.source, value = local.enabled.dedup ? local.topics.final : null }
     "topics.fifo"                 = { lost = local.anew.source, value = local.topics.fifo }
     "topics.delayed"              = { lost = local.anew.source, value = local.topics.delayed }
-    "dedup_backend"               = { lost = local.anew.keys, value = local.enabled.dedup ? var.dedup_backend : null }
+    "dedup_backend"               = { lost = local.anew.keys, value = local.reads_cache ? "${var.dedup_backend} on ${local.cache_id}" : local.enabled.dedup ? var.dedup_backend : null }
     "cache.two_tier"              = { lost = local.anew.keys, value = local.uses_cache ? tostring(var.cache.two_tier) : null }
-    "cache.network"               = { lost = local.anew.keys, value = local.uses_cache ? coalesce(var.cache.network, "made here") : null }
-    "cache.tier"                  = { lost = local.anew.keys, value = local.uses_cache && var.dedup_backend == "redis" ? var.cache.tier : null }
+    "cache.network"               = { lost = local.anew.keys, value = local.uses_cache && var.cache.create ? coalesce(var.cache.network, "made here") : null }
+    "cache.tier"                  = { lost = local.anew.keys, value = local.uses_cache && var.cache.create && var.dedup_backend == "redis" ? var.cache.tier : null }
     "settings.dedup.CONSUMER"     = { lost = local.anew.keys, value = local.enabled.dedup ? lookup(var.settings.dedup, "CONSUMER", "") : null }
     "settings.dedup.DEDUP_KEY"    = { lost = local.anew.keys, value = local.enabled.dedup ? lookup(var.settings.dedup, "DEDUP_KEY", "") : null }
     "settings.fifo.CONSUMER"      = { lost = local.anew.state, value = var.features.fifo ? lookup(var.settings.fifo, "CONSUMER", "") : null }
@@ -49,12 +57,12 @@ locals {
       value = local.uses_firestore && (!var.firestore.create || var.firestore.delete_on_destroy) ? tostring(var.firestore.create) : null
     }
   }
-  may_be_drained = concat(keys(local.lasting), keys(local.lasting_of_routes), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "features.stored_retries", "delay.mode", "delay.release", "delay.target_topics", "queues"])
+  may_be_drained = concat(keys(local.lasting), keys(local.lasting_of_routes), keys(local.lasting_of_topics), [for input in keys(local.retentions) : "subscription.${input}"], ["features.dedup", "features.fifo", "features.delay", "features.stored_retries", "delay.mode", "delay.release", "delay.target_topics", "queues"])
 }
 
 # Keeps each value as it was first applied, or as `drained` last let it through.
 resource "terraform_data" "lasting" {
-  for_each = merge({ for input, of in local.lasting : input => of if of.value != null }, local.lasting_of_routes)
+  for_each = merge({ for input, of in local.lasting : input => of if of.value != null }, local.lasting_of_routes, local.lasting_of_topics)
 
   input            = each.value.value
   triggers_replace = contains(var.drained, each.key) ? each.value.value : null
@@ -110,10 +118,10 @@ resource "terraform_data" "removed_routes" {
 # What a subscription holds is lost once it is older than a shorter retention.
 locals {
   retentions = {
-    retention_seconds             = { for name in local.functions : name => module.subscription[name].id }
-    dead_letter_retention_seconds = { for name in local.functions : name => module.subscription[name].dead_letter_subscription.id }
+    retention_seconds             = { for name in local.functions : name => { id = module.subscription[name].id, seconds = local.deployed[name].retention_seconds } }
+    dead_letter_retention_seconds = { for name in local.functions : name => { id = module.subscription[name].dead_letter_subscription.id, seconds = var.subscription.dead_letter_retention_seconds } }
   }
-  retained = merge([for input, ids in local.retentions : { for name, id in ids : "${name}.${input}" => { input = input, id = id } }]...)
+  retained = merge([for input, kept in local.retentions : { for name, one in kept : "${name}.${input}" => merge(one, { input = input }) }]...)
 }
 
 data "google_pubsub_subscription" "now" {
@@ -128,8 +136,8 @@ resource "terraform_data" "retained" {
 
   lifecycle {
     precondition {
-      condition     = contains(var.drained, "subscription.${each.value.input}") || try(tonumber(trimsuffix(data.google_pubsub_subscription.now[each.key].message_retention_duration, "s")), 0) <= var.subscription[each.value.input]
-      error_message = "subscription.${each.value.input} is now ${var.subscription[each.value.input]}, and ${data.google_pubsub_subscription.now[each.key].name} keeps messages for ${data.google_pubsub_subscription.now[each.key].message_retention_duration}: older messages would be lost. ${format(local.how_to_change, "subscription.${each.value.input}")}"
+      condition     = contains(var.drained, "subscription.${each.value.input}") || try(tonumber(trimsuffix(data.google_pubsub_subscription.now[each.key].message_retention_duration, "s")), 0) <= each.value.seconds
+      error_message = "subscription.${each.value.input} is now ${each.value.seconds}, and ${data.google_pubsub_subscription.now[each.key].name} keeps messages for ${data.google_pubsub_subscription.now[each.key].message_retention_duration}: older messages would be lost. ${format(local.how_to_change, "subscription.${each.value.input}")}"
     }
   }
 }

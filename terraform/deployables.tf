@@ -30,12 +30,15 @@ locals {
   # The settings that differ between functions and their subscriptions.
   deployed = merge(local.route_functions, {
     for name, enabled in local.enabled : name => {
-      entry_point           = name
-      topic                 = local.sources[name]
-      filter                = null
+      entry_point = name
+      topic       = local.sources[name]
+      filter      = null
+      # The delay function cannot keep an order, and an early message that fifo nacks would block its predecessor.
+      ordering              = name == "dedup" || (name == "fifo" && local.early == "park")
       max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts
-      ack_deadline_seconds  = var.subscription.ack_deadline_seconds
-      timeout_seconds       = var.functions.timeout_seconds
+      ack_deadline_seconds  = coalesce(var.subscription.ack_deadline_seconds, max(local.request_seconds[name], coalesce(var.functions.timeout_seconds, 0)))
+      timeout_seconds       = coalesce(var.functions.timeout_seconds, min(local.request_seconds[name], coalesce(var.subscription.ack_deadline_seconds, 600)))
+      retention_seconds     = coalesce(var.subscription.retention_seconds, 604800)
       max_instances         = var.functions.max_instances
     } if enabled
   })
@@ -69,11 +72,11 @@ module "subscription" {
   name                          = local.names[each.key]
   topic_id                      = local.deployed[each.key].topic
   filter                        = local.deployed[each.key].filter
-  ordering                      = local.deployed[each.key].entry_point == "route"
+  ordering                      = local.deployed[each.key].ordering
   pubsub_agent                  = local.pubsub_agent
   push                          = module.function[each.key].push
   ack_deadline_seconds          = local.deployed[each.key].ack_deadline_seconds
-  retention_seconds             = var.subscription.retention_seconds
+  retention_seconds             = local.deployed[each.key].retention_seconds
   retain_acked_messages         = var.subscription.retain_acked_messages
   minimum_backoff_seconds       = var.subscription.minimum_backoff_seconds
   maximum_backoff_seconds       = var.subscription.maximum_backoff_seconds
@@ -217,7 +220,7 @@ module "release_function" {
   runtime         = var.runtime
   account_email   = google_service_account.deployable["release"].email
   environment     = local.release_function_environment
-  timeout_seconds = var.functions.timeout_seconds
+  timeout_seconds = local.deployed["delay"].timeout_seconds
   memory          = var.functions.memory
   cpu             = var.functions.cpu
   concurrency     = local.release_concurrency

@@ -16,15 +16,16 @@ locals {
   } : {}
   state_environment = merge(local.firestore_environment, local.postgres_environment)
 
-  # A key outlives every delivery of its message: those of its subscription, and then those of a dead letter that is published again.
-  # A task lives for 31 days, and the last copy that it publishes finds the key, too.
-  dedup_ttl_seconds = var.subscription.retention_seconds + max(var.subscription.dead_letter_retention_seconds, var.features.delay ? 2678400 : 0) + 86400
-  # A lease outlives the time in which Pub/Sub waits for an answer.
   consumer_environment = {
-    DEDUP_TTL_SECONDS = tostring(local.dedup_ttl_seconds)
-    DEDUP_LEASE_MS    = tostring(max(60000, var.subscription.ack_deadline_seconds * 1000))
-    # One request can start many stored messages, so the platform's limit alone does not protect the sink.
-    SINK_CONCURRENCY = tostring(var.functions.concurrency)
+    for name, function in local.deployed : name => {
+      # A key outlives every delivery of its message: those of its subscription, and then those of a dead letter that is published again.
+      # A task lives for 31 days, and the last copy that it publishes finds the key, too.
+      DEDUP_TTL_SECONDS = tostring(function.retention_seconds + max(var.subscription.dead_letter_retention_seconds, var.features.delay ? 2678400 : 0) + 86400)
+      # A lease outlives the time in which Pub/Sub waits for an answer.
+      DEDUP_LEASE_MS = tostring(max(60000, function.ack_deadline_seconds * 1000))
+      # One request can start many stored messages, so the platform's limit alone does not protect the sink.
+      SINK_CONCURRENCY = tostring(var.functions.concurrency)
+    }
   }
 
   sinks = {
@@ -32,6 +33,10 @@ locals {
     local.sink_topics[name] == null ? var.sinks[name] : local.topics["${name}_out"] == null ? null : "topic:${local.topics["${name}_out"]}"
   }
   store = !local.uses_cache ? "firestore" : var.cache.two_tier ? "two-tier" : "redis"
+  cache_environment = !local.reads_cache ? { REDIS_CA_FILE = local.ca_file } : {
+    REDIS_CA_FILE = local.existing_caches[0].ca_pem == "" ? "" : local.ca_file
+    REDIS_CLUSTER = local.existing_caches[0].is_cluster ? "on" : "off"
+  }
 
   delay_environment = merge(
     { FINAL_TOPIC = local.topics.final },
@@ -57,13 +62,13 @@ locals {
   # A map for each, as objects of different attributes cannot be chosen from.
   own_environment = {
     dedup = merge(
-      local.consumer_environment,
+      lookup(local.consumer_environment, "dedup", {}),
       local.retry_environment.dedup,
       { CONSUMER = "${var.name_prefix}-dedup", SINK = local.sinks.dedup, STORE = local.store },
-      local.uses_cache ? { REDIS_CA_FILE = local.ca_file } : {},
+      local.uses_cache ? local.cache_environment : {},
       local.uses_cache && !var.cache.two_tier ? {} : local.state_environment,
     )
-    fifo = merge(local.consumer_environment, local.retry_environment.fifo, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
+    fifo = merge(lookup(local.consumer_environment, "fifo", {}), local.retry_environment.fifo, local.state_environment, { CONSUMER = "${var.name_prefix}-fifo", SINK = local.sinks.fifo })
     delay = merge(
       local.state_environment,
       local.delay_environment,

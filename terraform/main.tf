@@ -143,7 +143,9 @@ module "cache" {
   name              = "${var.name_prefix}-dedup"
   name_prefix       = var.name_prefix
   engine            = var.dedup_backend
-  network           = var.cache.network
+  existing          = local.reads_cache ? local.existing_caches[0] : null
+  create            = var.cache.create
+  network           = local.reads_cache ? basename(local.existing_caches[0].endpoint.network) : var.cache.network
   subnetwork        = var.cache.subnetwork
   connection_policy = var.cache.connection_policy
   vpc_connector     = var.cache.vpc_connector
@@ -203,6 +205,9 @@ locals {
   probe_topic   = "projects/${var.project_id}/topics/${var.name_prefix}-probe"
   target_topics = [for topic in var.delay.target_topics : startswith(topic, "projects/") ? topic : "projects/${var.project_id}/topics/${topic}"]
   delay_targets = distinct(concat(local.target_topics, values(local.route_topics)))
+
+  made_topic_ids = [for topic in values(local.made_topics) : "projects/${var.project_id}/topics/${topic.name}"]
+  used_topics    = toset(compact(concat(values(local.topics), local.delay_targets, local.relay_topics, flatten(values(local.lanes)))))
 }
 
 module "topic" {
@@ -255,7 +260,7 @@ module "observability" {
   commands_environment      = local.commands_environment
   app_engine_service        = local.uses_app_engine ? local.app_engine_service : null
   release_function          = local.uses_release_function ? { name = module.release_function[0].name } : null
-  cache                     = local.uses_cache ? { engine = var.dedup_backend, name = module.cache[0].monitored_name } : null
+  cache                     = local.uses_cache ? { engine = var.dedup_backend, name = module.cache[0].monitored_name, variables = local.cache_environment } : null
   labels                    = var.labels
 
   depends_on = [module.services]

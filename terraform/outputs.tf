@@ -46,8 +46,11 @@ output "app_engine_service" {
 }
 
 output "environment" {
-  description = "Environment variables of each function, without secrets, for the CLI and other processes that share its state."
-  value       = local.environment
+  description = "Environment variables of each function, for the CLI and other processes that share its state. It has no secrets, so an HTTPS `SINK` has only its host."
+  value = {
+    for name, variables in local.environment :
+    name => { for variable, value in variables : variable => variable == "SINK" ? replace(value, "/^(https://[^/?#]*).*/", "$1") : value }
+  }
 }
 
 output "connect_environment" {

@@ -72,10 +72,3 @@ resource "google_service_account_iam_member" "retries" {
   role               = "roles/iam.serviceAccountUser"
   member             = google_service_account.deployable[each.key].member
 }
-
-check "stored_retries" {
-  assert {
-    condition     = var.features.stored_retries != true || !local.enabled.dedup || local.dedup_has_database
-    error_message = "features.stored_retries is true, but dedup has no database for its retries, and nacks instead. Set cache.two_tier = true, and do not set DEDUP_MODE to off."
-  }
-}

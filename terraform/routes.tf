@@ -28,10 +28,13 @@ locals {
 
   route_functions = {
     for name, route in local.routes : name => {
-      entry_point           = "route"
-      topic                 = local.route_topics[name]
-      filter                = route.filter
-      max_delivery_attempts = 100
+      entry_point = "route"
+      topic       = local.route_topics[name]
+      filter      = route.filter
+      ordering    = true
+      # A dead-letter policy would take a message while the route is unreachable, and later messages of its key would overtake it.
+      max_delivery_attempts = 0
+      retention_seconds     = coalesce(var.subscription.retention_seconds, 2678400)
       ack_deadline_seconds  = route.timeout_seconds + local.request_margin_seconds
       timeout_seconds       = route.timeout_seconds + local.request_margin_seconds
       # The lowest rate of an instance is 0.01.
@@ -43,29 +46,14 @@ locals {
     for name, route in local.routes : name => merge(
       local.state_environment,
       local.retry_environment[name],
-      local.consumer_environment,
+      local.consumer_environment[name],
       {
         CONSUMER        = "${var.name_prefix}-${name}"
         SINK            = route.url
         SINK_TIMEOUT_MS = tostring(route.timeout_seconds * 1000)
-        DEDUP_LEASE_MS  = tostring(max(60000, local.route_functions[name].ack_deadline_seconds * 1000))
       },
       route.concurrency == null ? {} : { SINK_CONCURRENCY = tostring(min(var.functions.concurrency, floor(route.concurrency / local.route_functions[name].max_instances))) },
       route.rate_per_second == null ? {} : { SINK_RATE_PER_SECOND = format("%.6g", route.rate_per_second / local.route_functions[name].max_instances) },
     )
-  }
-}
-
-check "untargeted_delays" {
-  assert {
-    condition     = !var.features.delay || local.enabled.dedup || var.features.dedup == false || var.topics.final != null || anytrue([for function in local.deployed : function.topic == local.topics.final])
-    error_message = "The delay function publishes a message without ptk-target to ${var.name_prefix}-final, which no function reads, so the message would be lost. Set topics.final to the topic of a route. If you subscribe to ${var.name_prefix}-final yourself, set features.dedup = false to confirm that."
-  }
-}
-
-check "relay_topics_unused" {
-  assert {
-    condition     = var.features.route_relay || var.features.fifo || length(var.fifo.relay_topics) == 0
-    error_message = "fifo.relay_topics is set, but features.route_relay is false, so no function publishes the outbox. Remove one of the two."
   }
 }

@@ -45,8 +45,7 @@ locals {
   ])
   settings_faults = concat(local.unknown_settings, local.wrong_settings, local.idle_settings)
 
-  ack_deadline_ms   = var.subscription.ack_deadline_seconds * 1000
-  short_leases      = [for name in ["dedup", "fifo"] : name if try(tonumber(var.settings[name].DEDUP_LEASE_MS) < local.ack_deadline_ms, false)]
+  short_leases      = [for name, function in local.deployed : "settings.${name}.DEDUP_LEASE_MS must be at least ${function.ack_deadline_seconds * 1000}" if try(tonumber(var.settings[name].DEDUP_LEASE_MS) < function.ack_deadline_seconds * 1000, false)]
   early             = lookup(var.settings.fifo, "FIFO_EARLY", "park")
   missing_lanes     = [for input, given in local.given_settings : input if lookup(given.values, "FIFO_ON_POISON", "") == "divert" && lookup(given.values, "FIFO_LANE_TOPIC", "") == ""]
   fifo_lease_ms     = try(tonumber(var.settings.fifo.FIFO_LEASE_MS), 60000)
@@ -61,21 +60,17 @@ locals {
   routes_on_delayed = [for name in keys(var.routes) : "routes.${name}.topic" if local.route_topics["route-${name}"] == local.topics.delayed]
   unknown_drained   = [for input in setsubtract(var.drained, local.may_be_drained) : input if !can(regex("^routes\\.[a-z0-9-]+$", input))]
 
-  # What keys may take of a node of Valkey, by its type.
-  node_types_by_gb = {
-    "1.08" = ["CUSTOM_PICO"]
-    "1.12" = ["SHARED_CORE_NANO"]
-    "2"    = ["CUSTOM_MICRO"]
-    "3"    = ["CUSTOM_MINI"]
-    "5.2"  = ["STANDARD_SMALL"]
-    "10.4" = ["HIGHCPU_MEDIUM", "HIGHMEM_MEDIUM"]
-    "20.8" = ["STANDARD_LARGE"]
-    "46.4" = ["HIGHMEM_XLARGE"]
-    "88"   = ["HIGHMEM_2XLARGE"]
-  }
-  node_gb = max(0, [for gb, types in local.node_types_by_gb : tonumber(gb) if contains(types, var.cache.node_type)]...)
+  # The module's own topics that an input names, and that it therefore does not create.
+  named_own_topics = [
+    for topic in setintersection(values(local.own_topics)[*].name, compact(concat(values(local.short_topics), tolist(var.delay.target_topics), tolist(var.fifo.relay_topics)))) :
+    topic if !contains(values(local.made_topics)[*].name, topic)
+  ]
 
-  memory_mb = tonumber(regex("^[0-9]+", var.functions.memory)) * { M = 1, Mi = 1.05, G = 1000, Gi = 1074 }[regex("[A-Za-z]+$", var.functions.memory)]
+  # An existing subscription keeps its ordering. Only these cannot work with it.
+  misordered = [
+    for name, function in local.deployed : name
+    if function.entry_point == "route" ? !module.subscription[name].ordering : name == "fifo" && local.early == "nack" && module.subscription[name].ordering
+  ]
 }
 
 resource "terraform_data" "rules" {
@@ -96,13 +91,53 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = var.functions.timeout_seconds <= var.subscription.ack_deadline_seconds
-      error_message = "functions.timeout_seconds (${var.functions.timeout_seconds}) exceeds subscription.ack_deadline_seconds (${var.subscription.ack_deadline_seconds}), so a message could be redelivered while its handler runs. Raise ack_deadline_seconds to at least ${var.functions.timeout_seconds} (maximum 600), or lower timeout_seconds."
+      condition     = length(local.unused_inputs) == 0
+      error_message = join("\n", concat(["Some inputs would be ignored:"], local.unused_inputs))
+    }
+
+    precondition {
+      condition     = length(local.cache_faults) == 0
+      error_message = join("\n", local.cache_faults)
+    }
+
+    precondition {
+      condition     = length(local.named_own_topics) == 0
+      error_message = "${join(" and ", local.named_own_topics)}: topics, sinks or another input names one of this module's own topics, which the module would then delete or never create. Remove that input to use the module's topic. Only if the topic is managed elsewhere, write its full name, projects/${var.project_id}/topics/NAME."
+    }
+
+    precondition {
+      condition     = !var.features.delay || !var.features.dedup || var.topics.final != null || anytrue([for function in local.deployed : function.topic == local.topics.final])
+      error_message = "The delay function publishes a message without ptk-target to ${var.name_prefix}-final, which no function reads, so the message would be lost. Set topics.final to the topic of a route. If you subscribe to ${var.name_prefix}-final yourself, set features.dedup = false to confirm that."
+    }
+
+    precondition {
+      condition     = length(local.double_deliveries) == 0
+      error_message = "${join("; ", local.double_deliveries)}, which therefore gets messages twice. Keep only one of the functions, because fifo and routes also deduplicate, or give them different topics or filters."
+    }
+
+    precondition {
+      condition     = length(local.misordered) == 0
+      error_message = join("\n", [for name in local.misordered : "${name == "fifo" ? "settings.fifo.FIFO_EARLY is nack, which needs a subscription without message ordering. Remove FIFO_EARLY, or drain" : "A route needs a subscription with message ordering. Drain"} ${local.names[name]} and apply once with -replace='module.NAME.module.subscription[\"${name}\"].google_pubsub_subscription.this'."])
+    }
+
+    precondition {
+      condition     = alltrue([for function in local.deployed : function.timeout_seconds <= function.ack_deadline_seconds])
+      error_message = "functions.timeout_seconds exceeds subscription.ack_deadline_seconds, so a message could be redelivered while its handler runs. Omit one of them to have it computed."
+    }
+
+    precondition {
+      condition     = length(local.late_timeouts) == 0
+      error_message = "${join("; ", local.late_timeouts)}, before a timeout of the sink is stored. Omit functions.timeout_seconds and subscription.ack_deadline_seconds to have them computed, or lower SINK_TIMEOUT_MS in settings."
+    }
+
+    precondition {
+      condition     = !var.features.fifo || var.fifo.max_delivery_attempts == 0 || var.fifo.max_delivery_attempts * var.subscription.minimum_backoff_seconds * 1000 > local.fifo_lease_ms
+      error_message = "fifo.max_delivery_attempts × subscription.minimum_backoff_seconds does not exceed FIFO_LEASE_MS (${local.fifo_lease_ms} ms): a message at the head of its stream may become a dead letter, which is a gap, while a lease runs out. Raise one of the two, or set fifo.max_delivery_attempts to 0."
     }
 
     precondition {
       condition     = length(local.short_leases) == 0
-      error_message = "DEDUP_LEASE_MS in settings.${join(" and settings.", local.short_leases)} must be at least ${local.ack_deadline_ms}, because subscription.ack_deadline_seconds is ${var.subscription.ack_deadline_seconds}. Omit it to have it computed."
+      error_message = "${join(" and ", local.short_leases)}, which is the ack deadline. Omit it to have it computed."
     }
 
     precondition {
@@ -189,63 +224,5 @@ resource "terraform_data" "rules" {
       condition     = local.uses_handler || lookup(var.settings.delay, "DELAY_LEDGER", "") != "all"
       error_message = "settings.delay.DELAY_LEDGER is all, but handler-less tasks do not check the ledger. Set delay.mode to handler, or omit DELAY_LEDGER."
     }
-  }
-}
-
-# Not wrong, but seldom meant.
-
-check "fifo_head" {
-  assert {
-    condition     = !var.features.fifo || var.fifo.max_delivery_attempts == 0 || var.fifo.max_delivery_attempts * var.subscription.minimum_backoff_seconds * 1000 > local.fifo_lease_ms
-    error_message = "fifo.max_delivery_attempts × subscription.minimum_backoff_seconds is less than FIFO_LEASE_MS (${local.fifo_lease_ms} ms): a message at the head of its stream may become a dead letter, which is a gap, while a lease runs out. Raise one of the two, or set fifo.max_delivery_attempts to 0."
-  }
-}
-
-check "retry_pace" {
-  assert {
-    condition     = var.subscription.minimum_backoff_seconds >= 1
-    error_message = "subscription.minimum_backoff_seconds is ${var.subscription.minimum_backoff_seconds}, so nacked messages are redelivered immediately. Set it to 1 or more."
-  }
-}
-
-check "function_memory" {
-  assert {
-    condition     = local.memory_mb >= 500
-    error_message = "functions.memory is ${var.functions.memory}, but large messages can need 500 MB, and running out of memory aborts all of an instance's requests. Set it to 512M or more."
-  }
-}
-
-check "handler_less_attempts" {
-  assert {
-    condition     = !var.features.delay || var.delay.mode == "handler" || var.queues.max_attempts == -1
-    error_message = "queues.max_attempts is ${var.queues.max_attempts}, but has no effect in handler-less mode, where tasks are retried for 31 days. Omit queues.max_attempts, or set delay.mode to handler."
-  }
-}
-
-check "cache_size" {
-  assert {
-    condition     = !local.uses_cache || var.dedup_backend == "redis" || var.cache.memory_size_gb <= local.node_gb
-    error_message = "cache.memory_size_gb is ${var.cache.memory_size_gb}, but Valkey is sized by node type, and ${var.cache.node_type} holds ${local.node_gb} GB. Choose a larger cache.node_type, or omit memory_size_gb."
-  }
-}
-
-check "cache_node_type" {
-  assert {
-    condition     = !local.uses_cache || var.dedup_backend == "valkey" || var.cache.node_type == "STANDARD_SMALL"
-    error_message = "cache.node_type is ${var.cache.node_type}, which only Valkey has: the size of a Redis is cache.memory_size_gb, now ${var.cache.memory_size_gb}."
-  }
-}
-
-check "cache_replicas" {
-  assert {
-    condition     = !local.uses_cache || (var.dedup_backend == "redis" ? var.cache.replica_count == 0 || var.cache.tier == "STANDARD_HA" : var.cache.tier == "BASIC" || var.cache.replica_count > 0)
-    error_message = "cache.tier is ${var.cache.tier} and cache.replica_count ${var.cache.replica_count}: a ${var.dedup_backend} instance with these settings has no replica, and a failure of its node loses every key. ${var.dedup_backend == "redis" ? "Set tier to STANDARD_HA, since replica_count applies only to Valkey" : "Set replica_count to 1 or more, since tier applies only to Redis"}; or leave both out."
-  }
-}
-
-check "cache_unused" {
-  assert {
-    condition     = !var.cache.two_tier || local.uses_cache
-    error_message = "cache.two_tier is true and there is no cache: set dedup_backend to redis or valkey for one in front of Firestore, or leave two_tier out."
   }
 }

@@ -1,4 +1,4 @@
-# Sinks: the token audience and the grant for a private Cloud Run service, and warnings about repeated or interrupted calls.
+# Sinks: the token audience and the grant for a private Cloud Run service, their timeouts, and pairs of functions with the same sink.
 
 locals {
   sink_urls = merge(
@@ -70,29 +70,15 @@ locals {
 
   # Only an HTTPS sink has a default timeout.
   sink_timeouts_ms = {
-    for name in ["dedup", "fifo"] : name => try(
+    for name in keys(local.enabled) : name => try(
       tonumber(var.settings[name].SINK_TIMEOUT_MS),
       contains(keys(local.sink_urls), name) ? min(60000, try(tonumber(var.settings[name].DEDUP_MAX_RUN_MS), 60000)) : 0,
-    ) if local.enabled[name]
+    )
   }
-  # A function warns if its sink's timeout reaches the ack deadline, but it cannot read its own timeout.
-  # The two defaults are exempt, because a failed check also fails a user's `terraform test`.
+  request_seconds = { for name, ms in local.sink_timeouts_ms : name => min(600, max(60, ceil(ms / 1000) + local.request_margin_seconds)) }
+
   late_timeouts = [
-    for name, ms in local.sink_timeouts_ms : "settings.${name}.SINK_TIMEOUT_MS (${ms})"
-    if ms >= var.functions.timeout_seconds * 1000 && ms < var.subscription.ack_deadline_seconds * 1000 && !(ms == 60000 && var.functions.timeout_seconds == 60)
+    for name, ms in local.sink_timeouts_ms : "The sink of ${name} may take ${ms} ms, and its request ends after ${local.deployed[name].timeout_seconds} s"
+    if ms >= try(local.deployed[name].timeout_seconds * 1000, ms + 1)
   ]
-}
-
-check "double_delivery" {
-  assert {
-    condition     = length(local.double_deliveries) == 0
-    error_message = "${join("; ", local.double_deliveries)}, which therefore gets messages twice. Keep only one of the functions, because fifo and routes also deduplicate, or give them different topics or filters."
-  }
-}
-
-check "sink_timeout" {
-  assert {
-    condition     = length(local.late_timeouts) == 0
-    error_message = "functions.timeout_seconds (${var.functions.timeout_seconds}) does not exceed ${join(" or ", local.late_timeouts)}, so a request ends before a timeout of the sink is stored. Lower SINK_TIMEOUT_MS, or raise functions.timeout_seconds and subscription.ack_deadline_seconds, until both are ${local.request_margin_seconds} seconds longer than the sink's timeout."
-  }
 }

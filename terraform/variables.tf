@@ -212,17 +212,17 @@ variable "subscription" {
   description = <<-EOT
     Settings of the functions' push subscriptions.
 
-    - `ack_deadline_seconds`: From 10 to 600. A route derives its ack deadline from its timeout instead.
-    - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
+    - `ack_deadline_seconds`: For dedup, fifo and delay, from 10 to 600. By default it [follows from the sink's timeout](#timeouts).
+    - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days. The default is 31 days for routes, and otherwise 7 days.
     - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
     - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
     - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600. Below 600, both values also replace the functions' own back-off of one second to one hour.
-    - `max_delivery_attempts`: Pub/Sub dead-letters a message after this many deliveries. Stored retries use no deliveries, and get 25 attempts, or this many if that is more. The fifo subscription uses `fifo.max_delivery_attempts`, and a route has 100.
+    - `max_delivery_attempts`: Pub/Sub dead-letters a message of dedup or delay after this many deliveries. Stored retries use no deliveries, and get 25 attempts, or this many if that is more. The fifo subscription uses `fifo.max_delivery_attempts`, and a route's subscription has no limit.
     - `dead_letter_retention_seconds`: How long the dead-letter subscriptions keep messages, from 10 minutes to 31 days.
   EOT
   type = object({
-    ack_deadline_seconds          = optional(number, 60)
-    retention_seconds             = optional(number, 604800)
+    ack_deadline_seconds          = optional(number)
+    retention_seconds             = optional(number)
     retain_acked_messages         = optional(bool, false)
     minimum_backoff_seconds       = optional(number, 10)
     maximum_backoff_seconds       = optional(number, 600)
@@ -232,13 +232,13 @@ variable "subscription" {
   default = {}
 
   validation {
-    condition     = var.subscription.ack_deadline_seconds >= 10 && var.subscription.ack_deadline_seconds <= 600
+    condition     = coalesce(var.subscription.ack_deadline_seconds, 60) >= 10 && coalesce(var.subscription.ack_deadline_seconds, 60) <= 600
     error_message = "subscription.ack_deadline_seconds must be between 10 and 600."
   }
 
   validation {
     condition = alltrue([
-      for seconds in [var.subscription.retention_seconds, var.subscription.dead_letter_retention_seconds] : seconds >= 600 && seconds <= 2678400
+      for seconds in [var.subscription.retention_seconds, var.subscription.dead_letter_retention_seconds] : seconds >= 600 && seconds <= 2678400 if seconds != null
     ])
     error_message = "subscription.retention_seconds and dead_letter_retention_seconds must be between 600 (10 minutes) and 2678400 (31 days)."
   }
@@ -254,7 +254,7 @@ variable "subscription" {
   }
 
   validation {
-    condition     = alltrue([for name, number in var.subscription : floor(number) == number if name != "retain_acked_messages"])
+    condition     = alltrue([for name, number in var.subscription : floor(number) == number if name != "retain_acked_messages" && number != null])
     error_message = "Each value in subscription must be a whole number."
   }
 }
@@ -262,7 +262,7 @@ variable "subscription" {
 # --- dedup ------------------------------------------------------------------
 
 variable "dedup_backend" {
-  description = "Store for deduplication keys: `firestore` (the database, which is Postgres if `postgres` is set), `redis` or `valkey`. The last two create a Memorystore instance."
+  description = "Store for deduplication keys: `firestore` (the database, which is Postgres if `postgres` is set), `redis` or `valkey`. The last two use the Memorystore instance of `cache`."
   type        = string
   default     = "firestore"
 
@@ -276,6 +276,8 @@ variable "cache" {
   description = <<-EOT
     The Memorystore instance and its network. See [Size of the cache](#size-of-the-cache).
 
+    - `create`: Set to false to use [an existing instance](#an-existing-cache).
+    - `instance`: The existing instance: its name in `project_id` and `region`, or its full name.
     - `two_tier`: Puts the cache in front of Firestore, which remains authoritative.
     - `network`: An existing network. By default, a network is created.
     - `subnetwork`: An existing subnetwork of `network`. The default has the network's name.
@@ -289,6 +291,8 @@ variable "cache" {
     - `replica_count`: Valkey only: the number of replicas, up to 5.
   EOT
   type = object({
+    create            = optional(bool, true)
+    instance          = optional(string)
     two_tier          = optional(bool, false)
     network           = optional(string)
     subnetwork        = optional(string)
@@ -302,6 +306,11 @@ variable "cache" {
     replica_count     = optional(number, 0)
   })
   default = {}
+
+  validation {
+    condition     = var.cache.create ? var.cache.instance == null : can(regex("^(projects/[^/]+/locations/[^/]+/instances/)?[a-z][a-z0-9-]*$", var.cache.instance))
+    error_message = "For an existing instance, cache needs both create = false and instance, as NAME or projects/PROJECT/locations/REGION/instances/NAME."
+  }
 
   validation {
     condition     = contains(["BASIC", "STANDARD_HA"], var.cache.tier)
@@ -669,7 +678,7 @@ variable "functions" {
   description = <<-EOT
     Resources and limits of each function.
 
-    - `timeout_seconds`: Must not exceed `subscription.ack_deadline_seconds`. It does not apply to routes.
+    - `timeout_seconds`: For dedup, fifo, delay and the release function, at most the ack deadline. By default it [follows from the sink's timeout](#timeouts).
     - `memory`: The memory of an instance. Large messages can need 500 MB.
     - `cpu`: The CPUs of an instance. Less than 1 needs `concurrency = 1`.
     - `concurrency`: The most requests at once in each instance.
@@ -677,7 +686,7 @@ variable "functions" {
     - `ingress`: `ALLOW_INTERNAL_ONLY`, `ALLOW_INTERNAL_AND_GCLB` or `ALLOW_ALL`.
   EOT
   type = object({
-    timeout_seconds = optional(number, 60)
+    timeout_seconds = optional(number)
     # A process takes 140 MB, and up to 500 with as many of the largest messages as it has in hand at a time: 1G leaves room.
     memory = optional(string, "512M")
     # Less than one takes one message at a time.
@@ -691,7 +700,7 @@ variable "functions" {
   default = {}
 
   validation {
-    condition     = var.functions.timeout_seconds >= 1 && var.functions.timeout_seconds <= 600
+    condition     = coalesce(var.functions.timeout_seconds, 60) >= 1 && coalesce(var.functions.timeout_seconds, 60) <= 600
     error_message = "functions.timeout_seconds must be between 1 and 600, the longest ack deadline."
   }
 
@@ -721,7 +730,7 @@ variable "functions" {
   }
 
   validation {
-    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number])
+    condition     = alltrue([for number in [var.functions.timeout_seconds, var.functions.concurrency, var.functions.max_instances] : floor(number) == number if number != null])
     error_message = "functions.timeout_seconds, concurrency and max_instances must be whole numbers."
   }
 

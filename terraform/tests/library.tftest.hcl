@@ -362,7 +362,7 @@ run "an_input_that_cannot_be_drained" {
     drained  = ["topics"]
   }
 
-  expect_failures = [check.drained]
+  expect_failures = [terraform_data.rules]
 }
 
 run "an_existing_account_and_the_release_on_app_engine" {

@@ -65,7 +65,7 @@ run "relay_topics_without_a_relay" {
     routes   = { billing = { topic = "orders", url = "https://billing.example.com" } }
   }
 
-  expect_failures = [check.relay_topics_unused]
+  expect_failures = [terraform_data.rules]
 }
 
 run "a_low_rate_limits_the_instances" {
@@ -85,8 +85,8 @@ run "a_route_keeps_the_final_topic_and_has_a_queue_without_stored_retries" {
   command = plan
 
   variables {
-    features = { stored_retries = false }
-    routes   = { billing = { topic = "ptk-final", url = "https://billing.example.com", service = "billing" } }
+    enable_apis = false
+    routes      = { billing = { topic = "ptk-final", url = "https://billing.example.com", service = "billing" } }
   }
 
   assert {
@@ -103,7 +103,7 @@ run "a_configured_dedup_function_stays_and_delivers_a_second_time" {
     routes = { billing = { topic = "ptk-final", url = "https://billing.example.com" } }
   }
 
-  expect_failures = [check.double_delivery]
+  expect_failures = [terraform_data.rules]
 }
 
 run "a_function_that_times_out_before_its_sink" {
@@ -115,7 +115,7 @@ run "a_function_that_times_out_before_its_sink" {
     functions = { timeout_seconds = 20 }
   }
 
-  expect_failures = [check.sink_timeout]
+  expect_failures = [terraform_data.rules]
 }
 
 run "default_timeouts_with_a_longer_ack_deadline" {
@@ -127,8 +127,8 @@ run "default_timeouts_with_a_longer_ack_deadline" {
   }
 
   assert {
-    condition     = length(local.late_timeouts) == 0
-    error_message = "The default timeouts must not fail a check."
+    condition     = local.deployed.dedup.timeout_seconds == 100 && local.deployed.dedup.ack_deadline_seconds == 120
+    error_message = jsonencode(local.deployed)
   }
 }
 
@@ -140,7 +140,7 @@ run "delayed_messages_without_a_target" {
     routes   = { billing = { topic = "orders", url = "https://billing.example.com" } }
   }
 
-  expect_failures = [check.untargeted_delays]
+  expect_failures = [terraform_data.rules]
 }
 
 run "a_route_keeps_its_topic_when_topics_final_names_it" {

@@ -1,4 +1,4 @@
-# What variables together cannot mean is an error of the plan, or a warning where it may be meant.
+# What variables together cannot mean is an error of the plan.
 
 mock_provider "google" {
   source = "./tests/mocks"
@@ -110,7 +110,8 @@ run "function_that_outlasts_the_ack_deadline" {
   command = plan
 
   variables {
-    functions = { timeout_seconds = 61 }
+    functions    = { timeout_seconds = 61 }
+    subscription = { ack_deadline_seconds = 60 }
   }
 
   expect_failures = [terraform_data.rules]
@@ -223,14 +224,6 @@ run "the_oldest_redis" {
   }
 }
 
-run "a_version_that_nothing_uses" {
-  command = plan
-
-  variables {
-    cache = { version = "REDIS_5_0" }
-  }
-}
-
 run "application_that_is_somewhere" {
   command = plan
 
@@ -307,7 +300,7 @@ run "valkey_that_is_smaller_than_asked" {
     cache         = { memory_size_gb = 10 }
   }
 
-  expect_failures = [check.cache_size]
+  expect_failures = [terraform_data.rules]
 }
 
 run "valkey_as_large_as_asked" {
@@ -327,7 +320,7 @@ run "node_type_of_redis" {
     cache         = { node_type = "HIGHMEM_MEDIUM" }
   }
 
-  expect_failures = [check.cache_node_type]
+  expect_failures = [terraform_data.rules]
 }
 
 run "valkey_without_the_replicas_of_its_tier" {
@@ -338,7 +331,7 @@ run "valkey_without_the_replicas_of_its_tier" {
     cache         = { tier = "STANDARD_HA" }
   }
 
-  expect_failures = [check.cache_replicas]
+  expect_failures = [terraform_data.rules]
 }
 
 run "redis_without_the_replicas_of_its_count" {
@@ -349,7 +342,7 @@ run "redis_without_the_replicas_of_its_count" {
     cache         = { replica_count = 1 }
   }
 
-  expect_failures = [check.cache_replicas]
+  expect_failures = [terraform_data.rules]
 }
 
 run "replicas_for_either_engine" {
@@ -368,7 +361,7 @@ run "two_tiers_of_one" {
     cache = { two_tier = true }
   }
 
-  expect_failures = [check.cache_unused]
+  expect_failures = [terraform_data.rules]
 }
 
 run "head_of_a_stream_that_may_go" {
@@ -379,17 +372,7 @@ run "head_of_a_stream_that_may_go" {
     fifo     = { max_delivery_attempts = 6 }
   }
 
-  expect_failures = [check.fifo_head]
-}
-
-run "retries_without_a_pause" {
-  command = plan
-
-  variables {
-    subscription = { minimum_backoff_seconds = 0, maximum_backoff_seconds = 0 }
-  }
-
-  expect_failures = [check.retry_pace]
+  expect_failures = [terraform_data.rules]
 }
 
 run "tasks_that_end_unseen" {
@@ -401,7 +384,7 @@ run "tasks_that_end_unseen" {
     queues   = { max_attempts = 20 }
   }
 
-  expect_failures = [check.handler_less_attempts]
+  expect_failures = [terraform_data.rules]
 }
 
 run "early_messages_with_100_attempts" {
@@ -479,16 +462,6 @@ run "dispatches_that_follow_the_instances" {
   }
 }
 
-run "function_without_room_for_large_messages" {
-  command = plan
-
-  variables {
-    functions = { memory = "256Mi" }
-  }
-
-  expect_failures = [check.function_memory]
-}
-
 run "stored_retries_without_a_database" {
   command = plan
 
@@ -497,7 +470,7 @@ run "stored_retries_without_a_database" {
     dedup_backend = "redis"
   }
 
-  expect_failures = [check.stored_retries]
+  expect_failures = [terraform_data.rules]
 }
 
 run "postgres_with_two_databases" {

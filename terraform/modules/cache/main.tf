@@ -1,14 +1,17 @@
 locals {
-  is_redis = var.engine == "redis"
-  endpoint = local.is_redis ? null : [
+  is_redis  = var.create && var.engine == "redis"
+  is_valkey = var.create && var.engine == "valkey"
+  endpoint = !local.is_valkey ? null : [
     for connection in google_memorystore_instance.this[0].endpoints[0].connections : connection.psc_auto_connection[0]
     if connection.psc_auto_connection[0].connection_type == "CONNECTION_TYPE_PRIMARY"
   ][0]
   address = (
+    !var.create ? var.existing.endpoint.address :
     local.is_redis ? "${google_redis_instance.this[0].host}:${google_redis_instance.this[0].port}" : "${local.endpoint.ip_address}:${local.endpoint.port}"
   )
-  login = local.is_redis ? "default:${google_redis_instance.this[0].auth_string}@" : ""
-  ca_pem = join("\n", (
+  password = !var.create ? var.existing.password : local.is_redis ? google_redis_instance.this[0].auth_string : ""
+  has_tls  = var.create ? true : var.existing.ca_pem != ""
+  ca_pem = !var.create ? var.existing.ca_pem : join("\n", (
     local.is_redis ? google_redis_instance.this[0].server_ca_certs[*].cert
     : flatten(google_memorystore_instance.this[0].managed_server_ca[*].ca_certs[*].certificates)
   ))
@@ -17,10 +20,10 @@ locals {
 # --- network ----------------------------------------------------------------
 
 locals {
-  makes_network = var.network == null
+  makes_network = var.create && var.network == null
   network_name  = local.makes_network ? google_compute_network.this[0].name : var.network
   network_id    = "projects/${var.project_id}/global/networks/${local.network_name}"
-  subnetwork    = local.makes_network ? google_compute_subnetwork.this[0].name : coalesce(var.subnetwork, var.network)
+  subnetwork    = local.makes_network ? google_compute_subnetwork.this[0].name : var.subnetwork != null ? var.subnetwork : var.network
 }
 
 resource "google_compute_network" "this" {
@@ -76,7 +79,7 @@ resource "google_redis_instance" "this" {
 }
 
 resource "google_network_connectivity_service_connection_policy" "this" {
-  count = !local.is_redis && var.connection_policy ? 1 : 0
+  count = local.is_valkey && var.connection_policy ? 1 : 0
 
   project       = var.project_id
   location      = var.region
@@ -91,7 +94,7 @@ resource "google_network_connectivity_service_connection_policy" "this" {
 
 # Without a password: Valkey knows only tokens of IAM, which no URL can hold. The network is the boundary.
 resource "google_memorystore_instance" "this" {
-  count = local.is_redis ? 0 : 1
+  count = local.is_valkey ? 1 : 0
 
   project                     = var.project_id
   location                    = var.region
@@ -131,10 +134,10 @@ resource "google_secret_manager_secret" "this" {
 
 resource "google_secret_manager_secret_version" "url" {
   secret      = google_secret_manager_secret.this["url"].id
-  secret_data = "rediss://${local.login}${local.address}"
+  secret_data = "${local.has_tls ? "rediss" : "redis"}://${local.password == "" ? "" : "default:${local.password}@"}${local.address}"
 }
 
 resource "google_secret_manager_secret_version" "ca" {
   secret      = google_secret_manager_secret.this["ca"].id
-  secret_data = local.ca_pem
+  secret_data = local.has_tls ? local.ca_pem : "none"
 }

@@ -5,7 +5,7 @@ output "address" {
 
 output "monitored_name" {
   description = "Instance id in Cloud Monitoring: the full name for Redis, the short name for Valkey."
-  value       = local.is_redis ? google_redis_instance.this[0].id : google_memorystore_instance.this[0].instance_id
+  value       = !var.create ? var.existing.monitored_name : local.is_redis ? google_redis_instance.this[0].id : google_memorystore_instance.this[0].instance_id
 }
 
 output "vpc_connector" {

@@ -124,6 +124,14 @@ module "topic" {
   depends_on = [module.services]
 }
 
+# A drained subscription is replaced if it differs from an explicit `ordering`.
+data "google_pubsub_subscription" "drained" {
+  for_each = { for name, one in var.subscriptions : name => one if one.ordering != null && contains(var.drained, "subscriptions.${name}") }
+
+  project = var.project_id
+  name    = each.key
+}
+
 # A push subscription is created before the service, which looks it up when it starts. Pub/Sub retries the pushes until then.
 module "subscription" {
   source   = "../subscription"
@@ -135,7 +143,8 @@ module "subscription" {
   pubsub_agent            = local.pubsub_agent
   push                    = each.value.push_path == null ? null : { endpoint = "${local.url}${each.value.push_path}", account = local.invoker, audience = local.url }
   filter                  = each.value.filter
-  ordering                = each.value.ordering
+  ordering                = each.value.ordering != false
+  replace                 = try(data.google_pubsub_subscription.drained[each.key].enable_message_ordering != each.value.ordering, false)
   exactly_once            = each.value.exactly_once
   ack_deadline_seconds    = each.value.ack_deadline_seconds
   retention_seconds       = each.value.retention_seconds

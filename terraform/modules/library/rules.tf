@@ -6,6 +6,10 @@ locals {
   paths_in_use   = [for name in local.pushed : name if contains(local.own_paths, var.subscriptions[name].push_path)]
   shared_paths   = [for path, names in { for name in local.pushed : var.subscriptions[name].push_path => name... } : "${join(" and ", names)} push to ${path}" if length(names) > 1]
   queue_defaults = { count = 1, draining = 0, generation = 1, max_dispatches_per_second = 500, max_concurrent_dispatches = 100 }
+  reordered      = [for name, one in var.subscriptions : "subscriptions.${name}" if one.ordering == !module.subscription[name].ordering]
+
+  drainable   = concat([for input in keys(local.lasting) : input if !startswith(input, "subscriptions.")], ["queues", "release"])
+  undrainable = [for input in setsubtract(var.drained, local.drainable) : input if !can(regex("^(subscriptions|topics)\\..", input))]
 
   sets_firestore   = !var.firestore.create || var.firestore.name != "pubsub-toolkit" || var.firestore.location != null || var.firestore.delete_on_destroy || var.firestore.collection_prefix != ""
   own_postgres     = local.uses_postgres ? "schema ${var.postgres.schema} on ${var.postgres.connection_name}" : "Firestore"
@@ -25,8 +29,28 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = local.has_endpoint || !var.schedule.enabled || (var.schedule.path == "/work" && var.schedule.cron == "* * * * *")
-      error_message = "schedule is set and there is no endpoint for it to call: set endpoint, or leave schedule out."
+      condition     = local.has_schedule || (var.schedule.path == "/work" && var.schedule.cron == "* * * * *")
+      error_message = "schedule.path or schedule.cron is set, but there is no job: set endpoint and leave schedule.enabled out, or remove them."
+    }
+
+    precondition {
+      condition     = local.cloud_run != null || length(var.cloud_run_depends_on) == 0
+      error_message = "cloud_run_depends_on has no effect without endpoint.cloud_run: set that, or remove cloud_run_depends_on."
+    }
+
+    precondition {
+      condition     = var.queues.count > 0 || merge(var.queues, { count = 1, generation = 1 }) == local.queue_defaults
+      error_message = "queues.count is 0, so the limits in queues have no effect: raise the count, or remove the limits."
+    }
+
+    precondition {
+      condition     = length(local.undrainable) == 0
+      error_message = "drained holds ${join(" and ", local.undrainable)}, which has no effect; it may hold ${join(", ", local.drainable)}, subscriptions.NAME and topics.NAME."
+    }
+
+    precondition {
+      condition     = length(local.reordered) == 0
+      error_message = "${join(" and ", local.reordered)}: ordering differs from the existing subscription, and Pub/Sub cannot change it: ${local.lost.messages}. Remove ordering to keep the subscription. Or apply without ordering, wait until nothing is left, and apply once with ordering and drained = ${jsonencode(local.reordered)}."
     }
 
     precondition {
@@ -96,7 +120,7 @@ locals {
     {
       for name, one in var.subscriptions : "subscriptions.${name}" => {
         lost  = local.lost.messages
-        value = "topic ${local.topic_ids[one.topic]}, ordering ${one.ordering}, filter ${coalesce(one.filter, "none")}"
+        value = "topic ${local.topic_ids[one.topic]}, ordering ${module.subscription[name].ordering}, filter ${coalesce(one.filter, "none")}"
       }
     },
   )
@@ -126,16 +150,4 @@ resource "terraform_data" "lasting" {
 
   # After an apply that failed before anything could wait, other values are allowed.
   depends_on = [module.subscription, module.firestore]
-}
-
-locals {
-  drainable   = concat([for input in keys(local.lasting) : input if !startswith(input, "subscriptions.")], ["queues", "release"])
-  undrainable = [for input in setsubtract(var.drained, local.drainable) : input if !can(regex("^(subscriptions|topics)\\..", input))]
-}
-
-check "drained" {
-  assert {
-    condition     = length(local.undrainable) == 0
-    error_message = "drained holds ${join(" and ", local.undrainable)}, which has no effect; it may hold ${join(", ", local.drainable)}, subscriptions.NAME and topics.NAME."
-  }
 }

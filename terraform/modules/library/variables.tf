@@ -97,7 +97,7 @@ variable "subscriptions" {
     - `topic`: The short or full name of the topic.
     - `push_path`: Where `receive` is mounted. Null for `subscribe`, which pulls.
     - `filter`: A Pub/Sub filter of up to 256 bytes.
-    - `ordering`: Enables Pub/Sub's ordering keys. Streams do not need it.
+    - `ordering`: Whether Pub/Sub keeps the order of an ordering key. If it is omitted, a new subscription has ordering, and an existing one [keeps its setting](#ordering).
     - `exactly_once`: Enables Pub/Sub's exactly-once delivery, for pull subscriptions.
     - `ack_deadline_seconds`: From 10 to 600.
     - `retention_seconds`: How long unacked messages are kept, from 10 minutes to 31 days.
@@ -110,7 +110,7 @@ variable "subscriptions" {
     topic                   = string
     push_path               = optional(string)
     filter                  = optional(string)
-    ordering                = optional(bool, false)
+    ordering                = optional(bool)
     exactly_once            = optional(bool, false)
     ack_deadline_seconds    = optional(number, 60)
     retention_seconds       = optional(number, 604800)

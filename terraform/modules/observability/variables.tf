@@ -72,10 +72,11 @@ variable "release_function" {
 }
 
 variable "cache" {
-  description = "The cache's engine (redis or valkey) and its instance id in Cloud Monitoring, or null."
+  description = "The cache's engine (redis or valkey), its instance id in Cloud Monitoring and the variables that go with its URL, or null."
   type = object({
-    engine = string
-    name   = string
+    engine    = string
+    name      = string
+    variables = optional(map(string), {})
   })
   default = null
 }

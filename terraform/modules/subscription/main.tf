@@ -46,7 +46,18 @@ resource "google_pubsub_subscription" "this" {
     ttl = ""
   }
 
+  # Another ordering would replace the subscription, and delete its backlog. So `ordering` applies only when the subscription is created.
+  lifecycle {
+    ignore_changes       = [enable_message_ordering]
+    replace_triggered_by = [terraform_data.replacement]
+  }
+
   depends_on = [google_pubsub_topic_iam_member.dead_letter_agent, google_pubsub_topic_iam_member.dead_letter_publisher]
+}
+
+# With `replace` the plan does not know the input, and so plans an update. The stored value never changes, so turning `replace` off updates nothing.
+resource "terraform_data" "replacement" {
+  input = var.replace ? substr(timestamp(), 0, 0) : ""
 }
 
 moved {

@@ -8,6 +8,11 @@ output "name" {
   value       = google_pubsub_subscription.this.name
 }
 
+output "ordering" {
+  description = "Whether the subscription has message ordering, which can differ from the input."
+  value       = google_pubsub_subscription.this.enable_message_ordering == true
+}
+
 output "dead_letter_topic" {
   description = "Full id, name and project of its own dead-letter topic, or null."
   value       = one(module.dead_letter[*].topic)

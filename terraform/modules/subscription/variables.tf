@@ -35,7 +35,13 @@ variable "filter" {
 }
 
 variable "ordering" {
-  description = "Whether Pub/Sub orders messages by ordering key. Never for the fifo function: an early message that it nacks would block its predecessor."
+  description = "Whether a new subscription orders messages by ordering key. An existing subscription keeps its setting."
+  type        = bool
+  default     = false
+}
+
+variable "replace" {
+  description = "Whether this apply replaces the subscription, and deletes its backlog."
   type        = bool
   default     = false
 }

@@ -89,7 +89,7 @@ export const sourceFaults: readonly Planted[] = [
   },
   {
     kind: 'a provider version without an upper bound',
-    edits: [{ file: 'versions.tf', from: '">= 7.0.0, < 9.0.0"', to: '">= 7.0.0"' }],
+    edits: [{ file: 'versions.tf', from: '">= 7.33.0, < 9.0.0"', to: '">= 7.0.0"' }],
     foundBy: 'lint',
     says: /the version of google has no end/,
   },

@@ -193,6 +193,6 @@ const isProtected = ({ delete_protection_state }: Values) =>
 function staysBehind(type: string, values: Values): boolean {
   if (type === 'google_app_engine_application') return true;
   if (type === 'google_project_service') return values.disable_on_destroy !== true;
-  if (type === 'google_firestore_database') return values.deletion_policy === 'ABANDON';
+  if (type.startsWith('google_firestore_')) return values.deletion_policy === 'ABANDON';
   return type === 'google_app_engine_standard_app_version' && values.noop_on_destroy === true;
 }

@@ -3,9 +3,17 @@ import { ApiError, type Cloud } from './cloud.ts';
 import { withComputedValues } from './computed-values.ts';
 import { plan } from './plan.ts';
 import type { Block } from './schema.ts';
-import { objectsOf, text, type Values } from './values.ts';
+import { objectsOf, text, type Value, type Values } from './values.ts';
 
 type Reader = (config: Values, cloud: Cloud) => Values;
+
+function instanceIn(cloud: Cloud, type: string, path: readonly (Value | undefined)[]): Values {
+  const [project, region, name] = path.map(text);
+  const id = `projects/${project}/locations/${region}/instances/${name}`;
+  const found = cloud.find(type, id);
+  if (!found) throw new ApiError(`404: ${id} was not found`);
+  return found;
+}
 
 /** Data source readers, for values that cannot be computed as for a resource of the same type. */
 const readers: Readonly<Record<string, Reader>> = {
@@ -51,8 +59,13 @@ const readers: Readonly<Record<string, Reader>> = {
       topic: text(topic),
       message_retention_duration: text(retention),
       effective_labels,
+      enable_message_ordering: found.enable_message_ordering === true,
     };
   },
+  google_redis_instance: ({ project, region, name }, cloud) =>
+    instanceIn(cloud, 'google_redis_instance', [project, region, name]),
+  google_memorystore_instance: ({ project, location, instance_id }, cloud) =>
+    instanceIn(cloud, 'google_memorystore_instance', [project, location, instance_id]),
   google_cloudfunctions2_function(config, cloud) {
     const id = `projects/${text(config.project) || cloud.project.id}/locations/${text(config.location)}/functions/${text(config.name)}`;
     const found = cloud.find('google_cloudfunctions2_function', id);

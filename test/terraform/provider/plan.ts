@@ -107,7 +107,7 @@ function membersThatReplace(type: string, block: Block): readonly string[] {
   if (!type.endsWith('_iam_member') && !own.includes('*'))
     return [...naming.filter((name) => isSettable(block, name)), ...own];
   return [...block.attributes.keys(), ...block.blocks.keys()].filter(
-    (name) => name !== 'timeouts' && name !== 'id' && isSettable(block, name),
+    (name) => !['timeouts', 'id', 'deletion_policy'].includes(name) && isSettable(block, name),
   );
 }
 

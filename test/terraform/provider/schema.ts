@@ -51,7 +51,7 @@ export type Schema = {
   readonly resources: ReadonlyMap<string, Block>;
 };
 
-/** The part of the hashicorp/google 7.0 schema that this project may use. */
+/** The part of the hashicorp/google 7.33 schema that this project may use. */
 export const googleSchema: Schema = readSchema(
   JSON.parse(readFileSync(new URL('./google-schema.json', import.meta.url), 'utf8')),
 );

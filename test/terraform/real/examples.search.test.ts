@@ -13,7 +13,7 @@ const routesWithUnknownUrl: Readonly<Record<string, readonly string[]>> = {
  */
 const keptByDestroy = [
   /^appengine\/apps\/[^/]+(\/services\/default\/versions\/live)?$/,
-  /^firestore\/projects\/[^/]+\/databases\/[^/]+$/,
+  /^firestore\/projects\/[^/]+\/databases\/[^/]+(\/collectionGroups\/.+)?$/,
 ];
 
 test.concurrent.for([valkeyExampleCase, ...exampleCases])(

@@ -15,8 +15,6 @@ const first = {
   topics: { fifo: 'steps' },
   fifo: { relay_topics: ['audit'], max_delivery_attempts: 50 },
   delay: { mode: 'handler-less' },
-  // Uses an existing App Engine application, because a new one can have only the service `default`.
-  app_engine: { create: false, location: 'europe-west1' },
   firestore: { delete_on_destroy: true },
 };
 
@@ -30,14 +28,16 @@ const second = {
   routes: { billing: { ...billingRoute, timeout_seconds: 120 } },
   subscription: { max_delivery_attempts: 5, ack_deadline_seconds: 120, retention_seconds: 864_000 },
   fifo: { relay_topics: [], max_delivery_attempts: 100 },
-  settings: { fifo: { FIFO_EARLY: 'nack', FIFO_MAX_ATTEMPTS: '3' } },
+  settings: { fifo: { FIFO_MAX_ATTEMPTS: '3' } },
   delay: { mode: 'handler' },
+  // Uses an existing App Engine application, because a new one can have only the service `default`.
+  app_engine: { create: false, location: 'europe-west1' },
   sinks: { dedup: 'topic:audit' },
 };
 
 const third = {
   ...second,
-  app_engine: { ...first.app_engine, service: 'delays' },
+  app_engine: { ...second.app_engine, service: 'delays' },
   routes: { ...second.routes, refunds: routeTo('refunds', 'refunds') },
   queues: { count: 2 },
 };

@@ -35,7 +35,7 @@ export const outputFields: Readonly<Record<string, OutputFields>> = {
     uniqueId: '1',
   }),
   'logging metrics': (_, id) => ({ name: id }),
-  'memorystore instances': ({ endpoints }) => {
+  'memorystore instances': ({ endpoints, mode }) => {
     const [requested] = objectsOf(objectsOf(endpoints)[0]?.connections);
     const connection = (connectionType: string, ipAddress: string): Json => ({
       pscAutoConnection: {
@@ -45,16 +45,19 @@ export const outputFields: Readonly<Record<string, OutputFields>> = {
         port: 6379,
       },
     });
-    const connections = [
-      connection('CONNECTION_TYPE_READER', '10.9.0.3'),
-      connection('CONNECTION_TYPE_PRIMARY', '10.9.0.2'),
-    ];
+    const connections =
+      mode === 'CLUSTER'
+        ? [connection('CONNECTION_TYPE_DISCOVERY', '10.9.0.4')]
+        : [
+            connection('CONNECTION_TYPE_READER', '10.9.0.3'),
+            connection('CONNECTION_TYPE_PRIMARY', '10.9.0.2'),
+          ];
     return { state: 'ACTIVE', endpoints: [{ connections }] };
   },
-  'redis instances': () => ({
+  'redis instances': ({ transitEncryptionMode }) => ({
     host: '10.9.0.2',
     port: 6378,
-    serverCaCerts: [{ cert: certificate }],
+    serverCaCerts: transitEncryptionMode === 'SERVER_AUTHENTICATION' ? [{ cert: certificate }] : [],
   }),
   'run services': (_, id) => ({
     uri: serviceUri(id),

@@ -15,7 +15,7 @@ import { createResources } from './resources.ts';
  */
 export interface Mock {
   /** Calls an API as the provider would, with a path such as `/pubsub/v1/projects/p/topics`. */
-  call(method: string, path: string): Promise<Reply>;
+  call(method: string, path: string, body?: Json): Promise<Reply>;
   /** Every resource, and every IAM policy that has a member, as `API/NAME`. */
   inventory(): Promise<readonly string[]>;
   close(): Promise<void>;
@@ -87,7 +87,7 @@ export async function startMock(socketPath: string): Promise<Mock> {
   const hasMembers = ({ bindings }: Json): boolean => objectsOf(bindings).length > 0;
 
   return {
-    call: answer,
+    call: (method, path, body) => answer(method, path, body && Buffer.from(JSON.stringify(body))),
     inventory: async () => [
       ...(await Promise.all(emulatedCollections.map(listEmulated))).flat(),
       ...resources.stored.keys(),
