@@ -550,9 +550,9 @@ variable "firestore" {
 
     - `create`: Set to false to use an existing Native-mode database.
     - `name`: The name of the database.
-    - `indexes`: Set to false if `migrate --firestore` or another module manages the indexes and TTL policies.
+    - `indexes`: Set to false if the indexes and TTL policies exist, or `migrate --firestore` or another module manages them.
     - `location`: A region or multi-region. The default is the module's `region`.
-    - `delete_on_destroy`: Without it, a destroy keeps the database, and the next apply needs `create = false` or an import.
+    - `delete_on_destroy`: Without it, a destroy keeps the database with [its settings](#the-databases-settings).
     - `collection_prefix`: A prefix for the names of the toolkit's collections.
   EOT
   type = object({

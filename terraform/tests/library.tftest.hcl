@@ -349,6 +349,53 @@ run "a_push_to_the_path_of_the_schedule" {
   expect_failures = [terraform_data.rules]
 }
 
+run "a_path_of_a_disabled_schedule" {
+  command = plan
+
+  module {
+    source = "./modules/library"
+  }
+
+  variables {
+    name     = "shop"
+    endpoint = { cloud_run = "shop" }
+    schedule = { enabled = false, path = "/tick" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "a_dependency_without_cloud_run" {
+  command = plan
+
+  module {
+    source = "./modules/library"
+  }
+
+  variables {
+    name                 = "shop"
+    endpoint             = { url = "https://shop.example.com" }
+    cloud_run_depends_on = ["shop"]
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "limits_without_queues" {
+  command = plan
+
+  module {
+    source = "./modules/library"
+  }
+
+  variables {
+    name   = "shop"
+    queues = { count = 0, max_concurrent_dispatches = 5 }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
 run "an_input_that_cannot_be_drained" {
   command = plan
 

@@ -549,3 +549,24 @@ run "sinks_with_an_audience_without_an_https_sink" {
 
   expect_failures = [terraform_data.rules]
 }
+
+run "an_own_topic_by_its_name" {
+  command = plan
+
+  variables {
+    sinks = { dedup = "topic:ptk-dedup-out" }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
+run "an_https_sink_that_may_take_longer_than_any_call" {
+  command = plan
+
+  variables {
+    sinks    = { dedup = "https://orders.example.com" }
+    settings = { dedup = { SINK_TIMEOUT_MS = "300001" } }
+  }
+
+  expect_failures = [terraform_data.rules]
+}

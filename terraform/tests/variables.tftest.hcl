@@ -626,3 +626,13 @@ run "route_timeout_with_a_fraction" {
 
   expect_failures = [var.routes]
 }
+
+run "cache_instance_that_would_be_created" {
+  command = plan
+
+  variables {
+    cache = { instance = "keys" }
+  }
+
+  expect_failures = [var.cache]
+}

@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { searchSize } from '../support/runner/seed.ts';
 import { billingRoute, existingPostgres, projectId } from './cases.ts';
-import { errorsOf, sentence } from './deployment.ts';
+import { sentence } from './deployment.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 
 // A plan reports every failed condition, so each case combines independent mistakes.
@@ -46,6 +46,7 @@ const mistakes = [
       source_archives: { functions: './nowhere/functions.zip' },
       drained: ['labels'],
       functions: { timeout_seconds: 61 },
+      subscription: { ack_deadline_seconds: 60 },
       fifo: { max_delivery_attempts: 99 },
       delay: { mode: 'handler-less' },
       dedup_backend: 'valkey',
@@ -60,8 +61,8 @@ const mistakes = [
       'source_archives.functions: there is no file ./nowhere/functions.zip. Run npm run build to create it in dist/deploy, or set source_archives to another .zip file.',
       'settings.fifo.FIFO_HOLD_MS is "30001"; it must be a whole number from 0 to 30000.',
       'drained contains unknown inputs: labels.',
-      'functions.timeout_seconds (61) exceeds subscription.ack_deadline_seconds (60)',
-      'DEDUP_LEASE_MS in settings.dedup must be at least 60000',
+      'functions.timeout_seconds exceeds subscription.ack_deadline_seconds',
+      'settings.dedup.DEDUP_LEASE_MS must be at least 60000',
       'fifo.max_delivery_attempts is 99 and FIFO_EARLY is nack',
       'set settings.fifo.FIFO_LANE_TOPIC',
       'settings.dedup.DEDUP_MODE is inbox',
@@ -112,7 +113,7 @@ const mistakes = [
       'cache.two_tier puts the cache in front of Firestore, and postgres is set',
       'A VPC connector serves only its own region',
       'sink_services.dedup and sink_services.delay and sink_services.fifo and settings.dedup.SINK_AUDIENCE can be set only',
-      'DEDUP_LEASE_MS in settings.fifo must be at least 60000',
+      ['Remove sinks.fifo, or use it with features.fifo = true.', 'Remove settings.fifo,'],
       // One error lists all invalid settings.
       [
         'settings.dedup.FIFO_EARLY is not a configurable setting of dedup',
@@ -131,44 +132,92 @@ const mistakes = [
     },
     messages: ['with a release function, name_prefix must have 1-14'],
   },
+  {
+    what: 'inputs that lose or repeat messages',
+    variables: {
+      features: { fifo: true },
+      subscription: { minimum_backoff_seconds: 0 },
+      functions: { timeout_seconds: 60 },
+      topics: { final: 'ptk-final' },
+      sinks: { dedup: billingRoute.url, fifo: billingRoute.url },
+    },
+    messages: [
+      'dedup and fifo both deliver projects/my-project-1/topics/ptk-final to the same sink',
+      'a message at the head of its stream may become a dead letter',
+      'The sink of fifo may take 60000 ms, and its request ends after 60 s',
+      "ptk-final: topics, sinks or another input names one of this module's own topics",
+    ],
+  },
   ...searchSize({ usual: ['REDIS_5_0'], search: ['REDIS_4_0', 'REDIS_3_2'] }).map(oldRedis),
 ];
 
-const doubtful = [
+const connector = `projects/${projectId}/locations/europe-west1/connectors/own`;
+
+/** Inputs that would have no effect, and the names under which the plan reports them. */
+const ignored = [
   {
-    what: 'risky retry, memory and sink settings',
+    beside: 'only a route',
     variables: {
-      features: { fifo: true, delay: true },
-      subscription: { minimum_backoff_seconds: 0 },
-      fifo: { max_delivery_attempts: 6 },
-      functions: { memory: '256Mi' },
-      sinks: { dedup: billingRoute.url, fifo: billingRoute.url },
-      delay: { mode: 'handler-less' },
-      queues: { max_attempts: 20 },
-      cache: { two_tier: true },
+      routes: { billing: billingRoute },
+      features: { dedup: false, keep_dedup: true, stored_retries: false, route_relay: false },
+      topics: { final: 'orders', fifo: 'steps', delayed: 'later' },
+      sinks: { dedup: 'topic:one', fifo: 'topic:two' },
+      settings: Object.fromEntries(
+        ['dedup', 'fifo', 'delay', 'release'].map((name) => [name, { LOG_LEVEL: 'warn' }]),
+      ),
+      subscription: { ack_deadline_seconds: 60, max_delivery_attempts: 20 },
+      functions: { timeout_seconds: 60 },
+      dedup_backend: 'redis',
+      cache: { create: false, instance: 'keys', two_tier: true, vpc_connector: connector },
+      fifo: { max_delivery_attempts: 0, relay_topics: ['audit'] },
+      delay: { release: 'function' },
+      queues: {
+        count: 2,
+        draining: 1,
+        max_dispatches_per_second: 1,
+        max_concurrent_dispatches: 1,
+        max_attempts: 5,
+      },
+      app_engine: { max_instances: 2 },
+      firestore: { create: false, location: 'eur3', delete_on_destroy: true },
+      alerts: { queue_depth: 1, lateness_seconds: 1, still_queue_days: 1, cache_memory_percent: 1 },
     },
-    checks: [
-      'cache_unused',
-      'double_delivery',
-      'fifo_head',
-      'function_memory',
-      'handler_less_attempts',
-      'retry_pace',
-    ],
+    names: `features.keep_dedup features.stored_retries topics.final topics.fifo topics.delayed
+      sinks.dedup sinks.fifo settings.dedup settings.fifo settings.delay settings.release
+      subscription.ack_deadline_seconds subscription.max_delivery_attempts functions.timeout_seconds
+      dedup_backend cache.instance cache.two_tier cache.vpc_connector fifo.max_delivery_attempts
+      fifo.relay_topics delay queues.count queues.draining queues.max_dispatches_per_second
+      queues.max_concurrent_dispatches queues.max_attempts app_engine firestore.location
+      firestore.delete_on_destroy alerts.queue_depth alerts.lateness_seconds
+      alerts.still_queue_days alerts.cache_memory_percent`,
   },
   {
-    what: 'settings that Valkey ignores',
-    variables: { dedup_backend: 'valkey', cache: { memory_size_gb: 10, tier: 'STANDARD_HA' } },
-    checks: ['cache_replicas', 'cache_size'],
+    beside: 'Valkey',
+    variables: {
+      features: { observability: false },
+      dedup_backend: 'valkey',
+      cache: { memory_size_gb: 30, tier: 'STANDARD_HA', subnetwork: 'data' },
+      firestore: { name: 'keys' },
+      queues: { region: 'us-east1' },
+      alerts: { failed_requests: 1 },
+      notification_channels: [`projects/${projectId}/notificationChannels/1`],
+    },
+    names: `cache.memory_size_gb cache.tier cache.subnetwork firestore queues.region alerts
+      notification_channels`,
   },
   {
-    what: 'settings that Redis ignores',
+    beside: 'Redis',
     variables: {
       features: { stored_retries: true },
       dedup_backend: 'redis',
-      cache: { node_type: 'HIGHMEM_MEDIUM', replica_count: 1, version: 'REDIS_6_X' },
+      cache: {
+        node_type: 'HIGHMEM_MEDIUM',
+        replica_count: 1,
+        vpc_connector: connector,
+        connector_cidr: '10.7.0.0/28',
+      },
     },
-    checks: ['cache_node_type', 'cache_replicas', 'stored_retries'],
+    names: 'cache.node_type cache.replica_count cache.connector_cidr features.stored_retries',
   },
 ];
 
@@ -191,8 +240,12 @@ test.each(mistakes)(
   },
 );
 
-test.each(doubtful)('a plan warns of $what', async ({ variables, checks }) => {
-  const outcome = await simulated.withVariables(variables).terraform.run('plan', '-no-color');
-  expect(errorsOf(outcome)).toEqual([]);
-  expect(outcome.stdout.match(/(?<=in check ")\w+/g)?.sort()).toEqual(checks);
-});
+test.each(ignored)(
+  'a plan rejects the inputs that have no effect beside $beside',
+  async ({ variables, names }) => {
+    const errors = sentence(await simulated.withVariables(variables).plan());
+    expect(errors.match(/(?<=Remove )[\w.]+(?=( = \w+)?, or use it)/g)?.sort(), errors).toEqual(
+      names.split(/\s+/).sort(),
+    );
+  },
+);

@@ -54,7 +54,7 @@ test('a key takes as many bytes of a Redis as the README says, and its formula l
 });
 
 test('the README lists the node sizes that the plan uses, and the resulting message rates', () => {
-  const [, table = ''] = /node_types_by_gb = \{(.*?)\}/s.exec(textOf('rules.tf')) ?? [];
+  const [, table = ''] = /node_types_by_gb = \{(.*?)\}/s.exec(textOf('unused.tf')) ?? [];
   const known = [...table.matchAll(/"([\d.]+)"\s*= \[(.*)\]/g)].flatMap(([, gb, types = '']) =>
     [...types.matchAll(/\w+/g)].map(([type]) => [type, Number(gb)]),
   );

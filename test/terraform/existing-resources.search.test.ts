@@ -61,7 +61,7 @@ test('the steps of the README deploy again after a destroy', { timeout }, async 
   // an existing application.
   const without = {
     ...features,
-    firestore: { create: false },
+    firestore: { create: false, indexes: false },
     app_engine: { create: false, location: 'europe-west1', service: 'default' },
   };
   expect((await withVariables(without).apply()).join('\n')).toMatch(

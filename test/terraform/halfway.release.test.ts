@@ -4,14 +4,11 @@
 
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
-import { startEmulator } from '../../src/entry/emulator.ts';
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startFunction } from '../support/processes/deployables.ts';
 import { billingRoute, projectId } from './cases.ts';
-import { connectClients } from './hooks/clients.ts';
-import { pubsubHooks } from './hooks/pubsub.ts';
-import { tasksHooks } from './hooks/tasks.ts';
-import type { Values } from './provider/values.ts';
+import { errorsOf } from './deployment.ts';
+import { emulatorWith } from './emulator-with.ts';
 import { deployedIn } from './rules/deployables.ts';
 import { type World, worldOf } from './rules/world.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
@@ -26,13 +23,13 @@ const lowest = {
     ack_deadline_seconds: 10,
     retention_seconds: 600,
     retain_acked_messages: false,
-    minimum_backoff_seconds: 0,
-    maximum_backoff_seconds: 0,
+    minimum_backoff_seconds: 1,
+    maximum_backoff_seconds: 1,
     max_delivery_attempts: 5,
     dead_letter_retention_seconds: 600,
   },
   fifo: { max_delivery_attempts: 5 },
-  settings: { dedup: { DEDUP_LEASE_MS: '10000' } },
+  settings: { dedup: { DEDUP_LEASE_MS: '10000' }, fifo: { FIFO_LEASE_MS: '1000' } },
 };
 const highest = {
   features,
@@ -70,24 +67,14 @@ beforeAll(async () => {
   simulated = await openSimulated({ name: 'halfway', folder: '.', variables });
   for (const [name, given] of Object.entries(inputs)) {
     const deployment = simulated.withVariables(given);
-    expect(await deployment.apply()).toEqual([]);
+    // The highest inputs nack early messages, which needs a new subscription without ordering.
+    const replace = '-replace=module.subscription["fifo"].google_pubsub_subscription.this';
+    const outcome = await deployment.terraform.run('apply', '-auto-approve', replace);
+    expect(errorsOf(outcome)).toEqual([]);
     applied.set(name, worldOf(await deployment.state()));
   }
 }, 600_000);
 afterAll(() => simulated?.close());
-
-/** An emulator with the applied topics, queues and subscriptions. Nothing is published to them. */
-async function emulatorWith(world: World) {
-  const emulator = await startEmulator();
-  const clients = connectClients(emulator, projectId);
-  onTestFinished(() => clients.close().finally(emulator.close));
-  const hooks = { ...pubsubHooks(clients), ...tasksHooks(clients) };
-  const push_config = [{ push_endpoint: 'http://127.0.0.1:1/' }];
-  for (const [type, hook] of Object.entries(hooks))
-    for (const { values } of world.all(type))
-      await hook.create?.({ ...values, push_config } as Values, simulated.cloud);
-  return emulator;
-}
 
 test('the lowest and the highest inputs differ in every attribute of subscription', () => {
   const variables = readFileSync(join(treeOfRepository, 'variables.tf'), 'utf8');
@@ -117,7 +104,7 @@ describe('halfway through an apply', () => {
   ])(
     'functions with the inputs "%s" start beside the subscriptions of "%s"',
     async (own, other, expected) => {
-      const emulator = await emulatorWith(applied.get(other) as World);
+      const emulator = await emulatorWith(applied.get(other) as World, simulated.cloud);
       const changes: Record<string, unknown> = {};
       for (const { kind, environment } of deployedIn(applied.get(own) as World)) {
         if (kind === 'release' || kind === 'appengine') continue;

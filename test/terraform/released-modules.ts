@@ -26,3 +26,7 @@ function replaceModules(root: string, version?: Release): void {
 export const upgradeModules = (root: string): void => replaceModules(root);
 
 export const rollBackModules = (root: string): void => replaceModules(root, previousRelease);
+
+/** Whether a planned change concerns a grant that only a route's former dead-letter policy needed. */
+export const isOfRoutePolicy = (change: string): boolean =>
+  /subscription\["route-.+_iam_member\.(dead_letter_)?agent\[0\]: delete$/.test(change);

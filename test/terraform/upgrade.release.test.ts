@@ -16,7 +16,12 @@ import {
 } from './cases.ts';
 import { deploymentOf, sentence } from './deployment.ts';
 import { startProvider } from './provider/server.ts';
-import { installRelease, rollBackModules, upgradeModules } from './released-modules.ts';
+import {
+  installRelease,
+  isOfRoutePolicy,
+  rollBackModules,
+  upgradeModules,
+} from './released-modules.ts';
 import { needTerraform } from './terraform-needed.ts';
 import { copyOf, treeOfRepository } from './workspace.ts';
 
@@ -54,6 +59,8 @@ async function upgraded(one: Case, version: Release = '0.3.0') {
 }
 
 const isDestructive = (change: string) => !/: (create|update)$|^output /.test(change);
+/** `terraform_data` exists only in the state. */
+const isInCloud = (change: string) => !change.includes('terraform_data.');
 
 const upgrades = searchSize({
   usual: [everyFeatureCase],
@@ -84,7 +91,7 @@ test.each(upgrades)(
 
     rollBackModules(root);
     expect(await deployment.init()).toEqual([]);
-    expect((await deployment.changes()).filter(isDestructive)).toEqual([]);
+    expect((await deployment.changes()).filter(isDestructive).filter(isInCloud)).toEqual([]);
   },
 );
 
@@ -124,7 +131,7 @@ test('routes of 0.5.0 lose nothing in an upgrade, and only their relay with rout
   );
   const changes = await deployment.changes();
   expect(changes).not.toEqual([]);
-  expect(changes.filter(isDestructive)).toEqual([]);
+  expect(changes.filter(isDestructive).filter((change) => !isOfRoutePolicy(change))).toEqual([]);
   expect(await deployment.applyChanges()).toEqual([]);
 
   const features = { ...Object(variables.features), route_relay: false };

@@ -21,6 +21,6 @@ module "worker" {
   release    = module.toolkit.release
 
   subscriptions = {
-    jobs = { topic = "jobs", filter = "NOT attributes:skip", ordering = true, max_delivery_attempts = 100 }
+    jobs = { topic = "jobs", filter = "NOT attributes:skip", max_delivery_attempts = 100 }
   }
 }

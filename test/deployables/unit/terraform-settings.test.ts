@@ -12,11 +12,8 @@ import {
 } from '../../../tools/scripts/terraform-hcl.ts';
 import { allowedSettings } from '../../../tools/scripts/terraform-settings.ts';
 
-/**
- * The settings that Terraform never sets. It deploys no Redis Cluster, and it passes the name of a
- * secret instead of the Postgres URL.
- */
-const notDeployed = ['REDIS_CLUSTER', 'DATABASE_URL'];
+/** The settings that Terraform never sets. It passes the name of a secret instead of this URL. */
+const notDeployed = ['DATABASE_URL'];
 
 const configurations = await readConfigurations();
 const all = [...configurations.values()];
@@ -169,7 +166,7 @@ describe('environment variables', () => {
   test('allow a lease as long as the longest ack deadline, and match the code’s defaults', () => {
     expect(dedupOptions.leaseMs.max).toBeGreaterThanOrEqual(600_000);
     expect(textOf('environment.tf')).toContain(
-      `max(${dedupOptions.leaseMs.default}, var.subscription.ack_deadline_seconds * 1000)`,
+      `max(${dedupOptions.leaseMs.default}, function.ack_deadline_seconds * 1000)`,
     );
     expect(textOf('rules.tf')).toContain(`FIFO_LEASE_MS), ${fifoOptions.leaseMs.default})`);
   });

@@ -39,7 +39,7 @@ export const nameFaults: readonly Planted[] = [
   {
     kind: 'a cache that is called without TLS',
     deployment: 'usedProject',
-    edits: [{ file: 'modules/cache/main.tf', from: '"rediss://', to: '"redis://' }],
+    edits: [{ file: 'modules/cache/main.tf', from: '? "rediss"', to: '? "redis"' }],
     foundBy: 'rules',
     says: /REDIS_URL begins with redis:; \S+ takes rediss:/,
   },

@@ -53,17 +53,19 @@ export const settingFaults: readonly Planted[] = [
     says: /google_monitoring_dashboard\.this: update/,
   },
   {
-    kind: 'ordering on a subscription that pushes',
+    kind: 'ordering for the delay function, and none for the others',
     edits: [{ file: subscriptionModule, from: '= var.ordering', to: '= !var.ordering' }],
     foundBy: 'rules',
     says: /enable_message_ordering must be false/,
   },
   {
-    kind: 'a route that ignores ordering keys',
+    kind: 'a route whose messages overtake each other after an outage',
     deployment: 'routes',
-    edits: [{ file: 'deployables.tf', from: 'entry_point == "route"', to: 'entry_point == ""' }],
+    edits: [
+      { file: 'routes.tf', from: 'max_delivery_attempts = 0', to: 'max_delivery_attempts = 100' },
+    ],
     foundBy: 'rules',
-    says: /a route needs ordering/,
+    says: /a dead-letter policy breaks its order/,
   },
   {
     kind: 'a request that ends before its sink call',

@@ -108,7 +108,11 @@ export const sourceFaults: readonly Planted[] = [
   {
     kind: 'a limit that no test shows',
     edits: [
-      { file: 'tests/rules.tftest.hcl', from: 'expect_failures = [check.retry_pace]', to: '' },
+      {
+        file: 'tests/routes.tftest.hcl',
+        from: 'expect_failures = [terraform_data.removed_routes]',
+        to: '',
+      },
     ],
     foundBy: 'lint',
     says: /check\.retry_pace has 1 conditions; the tests expect 0 failures/,

@@ -4,7 +4,7 @@ import { test } from 'vitest';
 import { previousRelease } from '../../../tools/simulate/toolkit/git-history.ts';
 import { billingRoute, existingPostgres, projectId } from '../cases.ts';
 import { sentence } from '../deployment.ts';
-import { installRelease, upgradeModules } from '../released-modules.ts';
+import { installRelease, isOfRoutePolicy, upgradeModules } from '../released-modules.ts';
 import { plant, treeOfRepository } from '../workspace.ts';
 import { projectNumber, serviceUri } from './mock/output-fields.ts';
 import { cloudRunServices, deployedVariables, openProject, routeTo } from './project.ts';
@@ -147,7 +147,7 @@ test.concurrent.for(['0.6.0', previousRelease] as const)(
     upgradeModules(root);
     for (const deployment of deployments) {
       expect(await deployment.init()).toEqual([]);
-      const changes = await deployment.changes();
+      const changes = (await deployment.changes()).filter((change) => !isOfRoutePolicy(change));
       expect(changes.filter((change) => !/: (create|update)$|^output /.test(change))).toEqual([]);
     }
   },

@@ -62,9 +62,9 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
     'it is deleted after 31 idle days',
   ],
   [
-    'ordering',
-    subscription({ enable_message_ordering: true }),
-    'enable_message_ordering must be false',
+    'no ordering',
+    subscription({ enable_message_ordering: false }),
+    'enable_message_ordering must be true',
   ],
   [
     'a deadline below the timeout',
@@ -91,12 +91,18 @@ const cases: (readonly [what: string, changes: Changes, finding?: string])[] = [
   ['no dedup, so no keys', environment({ DEDUP_TTL_SECONDS: '60', DEDUP_MODE: 'off' })],
   [
     '99 attempts for nacked messages',
-    { ...subscription(deadLetters(99)), ...environment({ FIFO_EARLY: 'nack' }) },
+    {
+      ...subscription({ ...deadLetters(99), enable_message_ordering: false }),
+      ...environment({ FIFO_EARLY: 'nack' }),
+    },
     'allow 100 attempts, or set early to park',
   ],
   [
     '100 attempts for nacked messages',
-    { ...subscription(deadLetters(100)), ...environment({ FIFO_EARLY: 'nack' }) },
+    {
+      ...subscription({ ...deadLetters(100), enable_message_ordering: false }),
+      ...environment({ FIFO_EARLY: 'nack' }),
+    },
   ],
   ['5 attempts for parked messages', subscription(deadLetters(5))],
   [

@@ -23,7 +23,7 @@ const day = 86_400;
 const serverDefaultSeconds = { minimum: 10, maximum: 600, retention: 7 * day } as const;
 
 /** The subscription's settings, in the form in which the toolkit reads them at run time. */
-function factsOf({ values }: Applied, world: World): SubscriptionFacts {
+export function factsOf({ values }: Applied, world: World): SubscriptionFacts {
   const retries = blockOf(values, 'retry_policy');
   const deadLetters = blockOf(values, 'dead_letter_policy');
   return {
@@ -45,9 +45,11 @@ function factsOf({ values }: Applied, world: World): SubscriptionFacts {
   };
 }
 
-/** The longest retention among the subscriptions of this subscription's dead-letter topic. */
-function deadLetterSeconds({ values }: Applied, world: World): number {
-  const topic = textOf(blockOf(values, 'dead_letter_policy')?.dead_letter_topic);
+/** The longest retention among the subscriptions of a function's dead-letter topic. */
+function deadLetterSeconds({ environment }: Deployed, { values }: Applied, world: World): number {
+  const topic =
+    environment.DEAD_LETTER_TOPIC ??
+    textOf(blockOf(values, 'dead_letter_policy')?.dead_letter_topic);
   const kept = world
     .all('google_pubsub_subscription')
     .filter((other) => topic !== '' && isSame(textOf(other.values.topic), topic));
@@ -84,28 +86,22 @@ export const subscriptionRules: readonly Rule[] = [
         .map(({ address }) => `${address}: nothing pushes to it`),
   },
   {
-    name: 'no push subscription except that of a route has message ordering',
+    name: 'a new subscription has message ordering if its function can keep that order',
     findings: (world) =>
-      world
-        .all('google_pubsub_subscription')
-        .filter(
-          ({ values }) => values.enable_message_ordering === true && blockOf(values, 'push_config'),
-        )
-        .filter(
-          (ordered) => !routePushes(world).some(({ subscription }) => subscription === ordered),
-        )
-        .map(
-          ({ address }) =>
-            `${address}: enable_message_ordering must be false; an early message would stay in front of its predecessor`,
-        ),
+      pushes(world).flatMap(({ deployed: { kind, environment }, subscription, facts }) => {
+        const keepsOrder = kind !== 'delay' && environment.FIFO_EARLY !== 'nack';
+        return facts.ordering === keepsOrder
+          ? []
+          : [`${subscription.address}: enable_message_ordering must be ${keepsOrder}`];
+      }),
   },
   {
-    name: 'the subscription of a route has message ordering and 100 attempts',
+    name: 'the subscription of a route has no dead-letter policy',
     findings: (world) =>
       routePushes(world)
-        .filter(({ facts }) => !facts.ordering || facts.maxDeliveryAttempts !== 100)
+        .filter(({ facts }) => facts.maxDeliveryAttempts !== undefined)
         .map(
-          ({ subscription }) => `${subscription.address}: a route needs ordering and 100 attempts`,
+          ({ subscription }) => `${subscription.address}: a dead-letter policy breaks its order`,
         ),
   },
   {
@@ -139,7 +135,7 @@ export const subscriptionRules: readonly Rule[] = [
             ttlSeconds: effectiveValue(dedupOptions.ttlSeconds, deployed),
           };
           const neededSeconds =
-            facts.retentionSeconds + deadLetterSeconds(subscription, world) + day;
+            facts.retentionSeconds + deadLetterSeconds(deployed, subscription, world) + day;
           const refused = checkSubscription(facts, options).filter(
             ({ level }) => level === 'refuse',
           );

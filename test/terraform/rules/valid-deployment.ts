@@ -61,7 +61,7 @@ export const validResources = {
     topic: `${project}/topics/orders`,
     ack_deadline_seconds: 60,
     message_retention_duration: '604800s',
-    enable_message_ordering: false,
+    enable_message_ordering: true,
     expiration_policy: never,
     push_config: [{ push_endpoint: uri, oidc_token: oidc }],
     dead_letter_policy: [
