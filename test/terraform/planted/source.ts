@@ -89,7 +89,7 @@ export const sourceFaults: readonly Planted[] = [
   },
   {
     kind: 'a provider version without an upper bound',
-    edits: [{ file: 'versions.tf', from: '">= 7.0.0, < 9.0.0"', to: '">= 7.0.0"' }],
+    edits: [{ file: 'versions.tf', from: '">= 7.33.0, < 9.0.0"', to: '">= 7.0.0"' }],
     foundBy: 'lint',
     says: /the version of google has no end/,
   },
@@ -108,7 +108,11 @@ export const sourceFaults: readonly Planted[] = [
   {
     kind: 'a limit that no test shows',
     edits: [
-      { file: 'tests/rules.tftest.hcl', from: 'expect_failures = [check.retry_pace]', to: '' },
+      {
+        file: 'tests/routes.tftest.hcl',
+        from: 'expect_failures = [terraform_data.removed_routes]',
+        to: '',
+      },
     ],
     foundBy: 'lint',
     says: /check\.retry_pace has 1 conditions; the tests expect 0 failures/,
