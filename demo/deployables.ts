@@ -9,7 +9,7 @@ import {
   untilAnswers,
 } from '../tools/scripts/servers/processes.ts';
 
-// The three functions and the App Engine app on this machine, for the demo and `examples/pipeline/`.
+// The three functions and the App Engine app on this machine, for the demo.
 
 export type DeployableName = 'dedup' | 'delay' | 'fifo' | 'appengine';
 export type Urls = Readonly<Record<DeployableName, string>>;

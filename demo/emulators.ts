@@ -4,7 +4,7 @@ import { modeVariables } from '../src/emulator/mode.ts';
 import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
 import { type Running, run } from '../tools/scripts/servers/processes.ts';
 
-/** Pub/Sub, Firestore and Cloud Tasks for the processes of the demo and of `examples/pipeline/`. */
+/** Pub/Sub, Firestore and Cloud Tasks for the processes of the demo. */
 export type Emulators = {
   readonly env: Readonly<
     Record<'PUBSUB_EMULATOR_HOST' | 'FIRESTORE_EMULATOR_HOST' | 'CLOUD_TASKS_EMULATOR_HOST', string>

@@ -4,7 +4,7 @@ import { requestRunMs } from '../src/shared/core/time.ts';
 import { dedupOptions } from '../src/shared/dedup/options.ts';
 import { responseTimeoutMs } from './decide-http-client.ts';
 
-const httpSinkTimeoutMs = 60_000;
+export const httpSinkTimeoutMs = 60_000;
 
 const hasHttpSink = ({ settings }: Config): boolean => /^https?:/i.test(settings.SINK);
 

@@ -1,4 +1,4 @@
-import { requestSecondsFor } from '../../functions/decide-sink-timeouts.ts';
+import { httpSinkTimeoutMs, requestSecondsFor } from '../../functions/decide-sink-timeouts.ts';
 import { routeDefaults } from '../runtime/config/settings.ts';
 import { longestRetentionSeconds } from '../shared/backends/google/safe-resources.ts';
 import type { Environment } from '../shared/core/options.ts';
@@ -40,7 +40,7 @@ const retentionSecondsOf = (kind: LocalFunction['kind']) =>
 const ackDeadlinesSeconds = {
   delay: 60,
   dedup: 60,
-  fifo: requestSecondsFor(60_000),
+  fifo: requestSecondsFor(httpSinkTimeoutMs),
   route: requestSecondsFor(Number(routeDefaults.SINK_TIMEOUT_MS)),
 };
 

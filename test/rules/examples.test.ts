@@ -32,7 +32,7 @@ const exempt: Readonly<Record<string, string>> = {
   'under-faults.test.mjs': ownEmulator,
 };
 
-// test/pipeline/e2e/example.release.test.ts runs the pipeline as a whole.
+// test/journeys/pipelines.release.test.ts runs the pipeline as a whole.
 // test/shop/e2e/shop.release.test.ts runs the shop as a whole.
 // test/package/nestjs.release.test.ts installs NestJS and runs its recipe.
 // test/journeys/tutorial.release.test.ts runs the tutorial.

@@ -5,6 +5,36 @@ import { nameRoutes, type Route } from '../../../src/stack/decide-names.ts';
 
 const parsed = (...values: string[]) => parseRoutes({ route: values }, { firestore: 8080 });
 
+describe('--chain', () => {
+  const url = 'http://localhost/steps';
+  const withChain = (chain: string, ...route: string[]) =>
+    parseRoutes({ chain, route }, { firestore: 8080 });
+
+  test.each([
+    [`orders=${url}`, [], '--chain is "orders=http://localhost/steps"; the URL must be valid'],
+    ['', [], 'the URL must be valid'],
+    [`${url},${url}`, [], 'the chain ends at one URL'],
+    ['http://localhost:8080', [], 'pass another --firestore-port'],
+    [url, [`ptk-final=${url}`], 'would deliver every message twice'],
+    [url, [`ptk-dedup-out=${url}`], 'would deliver every message twice'],
+  ])('"%s" beside the routes %j is rejected with "%s"', (chain, routes, message) => {
+    expect(() => withChain(chain, ...routes)).toThrow(message);
+  });
+
+  test('and a route of its last topic never take over each other’s name', () => {
+    const first = nameRoutes(withChain(url), []);
+    const second = nameRoutes(parsed(`ptk-dedup-out=${url}`), first);
+    expect(second.map(({ name, isActive }) => [name, isActive])).toEqual([
+      ['ptk-route-ptk-dedup-out', true],
+      ['ptk-fifo', false],
+    ]);
+  });
+
+  test('gets the delayed messages beside a route', () => {
+    expect(finalTopicOf(nameRoutes(withChain(url, `orders=${url}`).toReversed(), []))).toBe('ptk-final');
+  });
+});
+
 describe('--route', () => {
   test('is split at its first equals sign', () => {
     expect(parsed('orders=http://[::1]:8000/a?b=c=d')).toEqual([

@@ -23,6 +23,10 @@ export async function startDev(flags: readonly string[], variables: Record<strin
   return {
     env,
     output,
+    stop(signal: NodeJS.Signals) {
+      child.kill(signal);
+      return ended;
+    },
     async publish(topic: string, data: string, attributes: Readonly<Record<string, string>>) {
       const response = await fetch(
         `http://${env.PUBSUB_EMULATOR_HOST}/v1/projects/local/topics/${topic}:publish`,

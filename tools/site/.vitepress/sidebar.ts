@@ -31,6 +31,7 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/frameworks',
     'docs/webhooks',
     'docs/routes',
+    'docs/pipelines',
     'docs/functions',
   ],
   Production: [
