@@ -237,6 +237,11 @@ test.each([
   expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
 });
 
+test('pubsub-toolkit/testing loads the deployables only for startFunctions', () => {
+  expect(loadedWith('src/testing/functions.ts')).toContain('express');
+  expect(loadedWith('src/testing/index.ts')).not.toContain('express');
+});
+
 test('the package rule follows transitive imports, and fails for a missing file', () => {
   expect(loadedWith('src/entry/firestore.ts')).toContain('@google-cloud/firestore');
   expect(() => loadedWith('src/shared/entry/index.ts')).toThrow('is not a file of any layer');

@@ -23,7 +23,11 @@ export async function buildCommonJs(
     // Keeps the name of the temporary folder out of the output.
     cwd: dist,
     platform: 'node',
-    external: (id) => !id.startsWith('.') && !isAbsolute(id) && !esmOnly.test(id),
+    // The bundle of Express is CommonJS already, and is in the folder of the chunks.
+    external: (id) =>
+      id.endsWith('/express-bundle.cjs') ||
+      (!id.startsWith('.') && !isAbsolute(id) && !esmOnly.test(id)),
+    makeAbsoluteExternalsRelative: false,
     resolve: { modules: [join(root, 'node_modules')] },
   });
   const { output } = await built.write({

@@ -1,7 +1,7 @@
 import { rolldown } from 'rolldown';
 
 /**
- * Bundles Express for `pubsub-toolkit dev`. The deployables need Express 5, whereas a user's project
+ * Bundles Express for `src/stack/`. The deployables need Express 5, whereas a user's project
  * may have another version or none.
  * @returns the files that went into the bundle
  */

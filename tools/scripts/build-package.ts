@@ -72,7 +72,7 @@ export async function buildPackage(root: string, dist: string): Promise<void> {
     chunkFileNames: ({ moduleIds }) =>
       `${moduleIds.some((id) => id.startsWith(join(root, 'demo/'))) ? 'demo' : 'src/chunks'}/[name].js`,
     codeSplitting: { groups: [libraryGroup] },
-    // Only a chunk of the `dev` command imports Express.
+    // Only the chunk of `src/stack/` imports Express.
     paths: { express: './express-bundle.cjs' },
     banner: checkFirst,
     plugins: [

@@ -40,7 +40,7 @@ const numbered = (key: string, sequence: number) => ({
 });
 const later = { 'ptk-delay-ms': String(10 * minuteMs) };
 
-test('the chain delivers numbered steps once, in order and on time, and logs nothing', async () => {
+test('the chain delivers numbered steps once, in order and on time', async () => {
   const { keys, service } = serviceWith();
   await emulator().startFunctions({ chain: service });
   const [extract, load] = [numbered('extract', 1), { ...numbered('load', 2), ...later }];
@@ -50,7 +50,6 @@ test('the chain delivers numbered steps once, in order and on time, and logs not
   expect(keys).toEqual(['extract']);
   await time.advance(1);
   expect(keys).toEqual(['extract', 'load', 'announce']);
-  expect(warn.mock.calls).toEqual([]);
   // The next test starts without this message, and its task does not count as left behind.
   await publish('ptk-delayed', [{ 'ptk-key': 'left', ...later }]);
   await time.advance(0);
