@@ -42,6 +42,8 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
   'changes the environment of its process': {
     'test/delay/integration/delayed-publish.release.test.ts':
       'reading the variables is the subject',
+    'test/backends/firestore/integration/named-database.test.ts':
+      'reading the variable is the subject',
     'test/crash/main.ts': ownProcess,
     'test/console/e2e/http-access.release.test.ts':
       'google-auth-library reads its variables from process.env alone',

@@ -66,3 +66,9 @@ export function readOptions<Table extends OptionTable>(
 }
 
 const wholeNumber = (text: string): number => (/^\d{1,15}$/.test(text) ? Number(text) : Number.NaN);
+
+/** Removes the white space and quotes that `echo`, editors and env files leave around a value. */
+export function trimAndUnquote(text: string): string {
+  const trimmed = text.trim();
+  return (/^(["'])(.*)\1$/s.exec(trimmed)?.[2] ?? trimmed).trim();
+}

@@ -14,7 +14,9 @@ export const isConflict = (error: unknown): boolean =>
   conflicts.includes(codeOf(error)) && !isUnusableDatabase(error);
 
 export const storeError = (error: unknown): ToolkitError =>
-  new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithSetupFix(error)}`, error);
+  error instanceof ToolkitError && error.code === 'INVALID_SETTINGS'
+    ? error
+    : new ToolkitError('STORE_UNAVAILABLE', `Firestore: ${textWithSetupFix(error)}`, error);
 
 /** A transaction's function may also throw the denial of another service. */
 const firestoreDenial = /Missing or insufficient permissions|Firestore API/;

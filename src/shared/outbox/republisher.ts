@@ -1,0 +1,128 @@
+import { ToolkitError, textOf } from '../core/errors.ts';
+import { logFailure } from '../core/log-failure.ts';
+import { readOptions } from '../core/options.ts';
+import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
+import { relayBackoffMs, type Unnumbered } from './decide.ts';
+import { outboxOptions } from './options.ts';
+import { markDead, publishInOrder } from './publish-group.ts';
+import { createMarker } from './publishing.ts';
+import { entriesAtOnce, streamsAtOnce } from './relay-turns.ts';
+import { lateMarkMs, type SequencerParts } from './sequencer.ts';
+import { entryIdOf } from './store.ts';
+
+/** `isRejected`: its caller has got an error already, so `close` does not report it. */
+type Left = Pick<Unnumbered, 'stream' | 'key' | 'topic'> & { readonly isRejected?: boolean };
+
+/** Failures beyond this do not lengthen the pause, so a message follows an outage within 16 s. */
+const mostFailures = 4;
+
+/**
+ * Publishes what a sequencer has numbered and not published, so that it needs a relay only after a
+ * crash (protocol 3.5). It keeps only keys, and reads each entry again, because a relay may have
+ * published it. It takes no lease: a copy has the same number, which its stream drops.
+ */
+export function createRepublisher(parts: SequencerParts) {
+  const { publisher, log } = parts;
+  const { clock } = parts.system;
+  const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
+  const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
+  const publishing = { streams, publisher, clock, log, handoffMs };
+  const mark = createMarker(streams, stubTtlSeconds * 1000);
+  /** By stream and key. */
+  const left = new Map<string, Map<string, Left>>();
+  let refusal: ToolkitError | undefined;
+  let passes = Promise.resolve();
+  let cancelPause: (() => void) | undefined;
+  let [failures, isClosed] = [0, false];
+
+  /** @returns false if the topic has failed */
+  const publishPage = async (stream: string, own: Map<string, Left>, page: readonly Left[]) => {
+    const sinceMs = clock.monotonicMs();
+    const { entries } = await streams.look(stream, page);
+    const pending = entries.flatMap((entry) => (entry?.state === 'pending' ? entry : []));
+    const outcomes = await publishInOrder(publishing, pending);
+    const failed = new Set(pending.flatMap(({ key }) => (outcomes.has(key) ? [] : key)));
+    // A key that was added again meanwhile may have been numbered after the read.
+    for (const one of page)
+      if (!failed.has(one.key) && own.get(one.key) === one) own.delete(one.key);
+    const refused = pending.filter(({ key }) => outcomes.get(key) instanceof ToolkitError);
+    if (refused[0]) {
+      refusal = outcomes.get(refused[0].key) as ToolkitError;
+      log.error({ stream, reason: textOf(refusal) }, 'entry can never be published');
+      await markDead(publishing, refused, false, ({ key }) => textOf(outcomes.get(key)));
+    }
+    const marks = pending.flatMap((entry) => {
+      const messageId = outcomes.get(entry.key);
+      return typeof messageId === 'string' ? { entry, id: entryIdOf(entry), messageId } : [];
+    });
+    if (marks.length > 0 && clock.monotonicMs() - sinceMs < lateMarkMs)
+      await mark(marks).catch(logFailure(log, 'warn', 'not marked as published', { stream }));
+    return failed.size === 0;
+  };
+
+  const publishStream = async (stream: string, own: Map<string, Left>): Promise<boolean> => {
+    try {
+      if (parts.mode === 'compact') await streams.unload?.(stream, Number.POSITIVE_INFINITY);
+      while (own.size > 0)
+        if (!(await publishPage(stream, own, [...own.values().take(entriesAtOnce)]))) return false;
+      return true;
+    } catch (error) {
+      log.warn({ stream, reason: textOf(error) }, 'entries not published again');
+      return false;
+    }
+  };
+
+  /** A topic that fails is not tried again in this pass, and its stream goes last in the next. */
+  const pass = async () => {
+    const failed = new Set<string | undefined>();
+    await forEachConcurrently(streamsAtOnce, [...left], async ([stream, own]) => {
+      const topic = own.values().next().value?.topic;
+      if (failed.has(topic)) return;
+      if (!(await publishStream(stream, own))) failed.add(topic);
+      left.delete(stream);
+      if (own.size > 0) left.set(stream, own);
+    });
+    failures = failed.size > 0 ? Math.min(failures + 1, mostFailures) : 0;
+  };
+
+  const schedule = () => {
+    if (cancelPause || isClosed || left.size === 0) return;
+    cancelPause = clock.after(relayBackoffMs(failures + 1), () => {
+      passes = passes.then(pass).then(() => {
+        cancelPause = undefined;
+        schedule();
+      });
+    });
+  };
+
+  return {
+    add(messages: readonly Left[], isRejected = false): void {
+      for (const { stream, key, topic } of messages) {
+        const own = left.getOrInsertComputed(stream, () => new Map());
+        own.set(key, {
+          stream,
+          key,
+          topic,
+          isRejected: isRejected && (own.get(key)?.isRejected ?? true),
+        });
+      }
+      schedule();
+    },
+    /** Tries once more. @throws SERVICE_UNAVAILABLE; the error of a topic that refused a message */
+    async close(): Promise<void> {
+      isClosed = true;
+      cancelPause?.();
+      passes = passes.then(pass);
+      await passes;
+      const owed = [...left.values().flatMap((own) => own.values())].filter(
+        (one) => !one.isRejected,
+      );
+      if (owed[0])
+        throw new ToolkitError(
+          'SERVICE_UNAVAILABLE',
+          `${owed.length} numbered messages may not have reached their topic, and their streams wait, such as ${owed[0].stream}; call close() again, or run a relay: npx pubsub-toolkit relay --once`,
+        );
+      if (refusal) throw refusal;
+    },
+  };
+}
