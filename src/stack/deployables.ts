@@ -16,10 +16,10 @@ import { configOf } from '../runtime/config/config.ts';
 import type { Deployable } from '../runtime/config/settings.ts';
 import { serveOnLoopback } from '../runtime/context/loopback-server.ts';
 import { type OpenRuntime, openRuntime } from '../runtime/open.ts';
+import type { Handler } from '../shared/core/delivery.ts';
 import type { Environment } from '../shared/core/options.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { allEnded } from '../shared/execution/scheduling/request-driver.ts';
-import type { Handler } from '../shared/core/delivery.ts';
 import {
   appEngineSettings,
   type Deployment,

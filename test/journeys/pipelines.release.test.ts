@@ -48,11 +48,19 @@ test.each(searchSize({ usual: ['Redis'], search: ['Redis', 'Firestore'] }))(
     const redis = await startRedisServer();
     onTestFinished(redis.kill);
     const [port, pubsub, firestore] = [await freePort(), await freePort(), await freePort()];
-    const ports: Record<string, unknown> = { 8000: port, 8085: pubsub, 8080: firestore, 6379: redis.port };
+    const ports: Record<string, unknown> = {
+      8000: port,
+      8085: pubsub,
+      8080: firestore,
+      6379: redis.port,
+    };
     // The only change to the page is that its programs listen on free ports.
     const page = textOf('docs/pipelines.md')
       .replace(/\b(8000|8085|8080|6379)\b/g, (printed) => String(ports[printed]))
-      .replaceAll(' dev ', ` dev --pubsub-port ${pubsub} --firestore-port ${firestore} --tasks-port 0 `);
+      .replaceAll(
+        ' dev ',
+        ` dev --pubsub-port ${pubsub} --firestore-port ${firestore} --tasks-port 0 `,
+      );
     const guide = (heading: string) => section('docs/pipelines.md', heading, page);
     const local = guide('Run it locally');
     const clone = builtClone();

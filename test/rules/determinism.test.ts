@@ -23,6 +23,7 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
     'test/emulator/integration/manual-time.long.test.ts':
       'it stalls its process on purpose, to stand in for a busy machine',
     'test/journeys/routes-terraform.release.test.ts': 'it stands in for Cloud Scheduler',
+    'test/testing/integration/functions.long.test.ts': 'it stands in for a slow service',
     'test/serverless/run.ts': 'it stands in for Cloud Scheduler',
     'test/shop/run.ts': 'it prints the progress, on which no check depends',
     'test/support/servers/freezing-host/instance.ts':

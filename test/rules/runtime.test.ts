@@ -91,8 +91,13 @@ describe('database clients', () => {
     const paths = importers(programs, /^src\/shared\/backends\/(firestore|redis)\//).flatMap(
       ({ path, typeOnly }) => (typeOnly ? [] : [path]),
     );
-    // `connect` creates the Firestore client that it shows as `ptk.firestore`.
-    expect([...new Set(paths)]).toEqual(['src/connect/open.ts', 'src/runtime/open.ts']);
+    // `connect` creates the Firestore client that it shows as `ptk.firestore`, and `dev` tries
+    // Redis once before it starts a function.
+    expect([...new Set(paths)]).toEqual([
+      'src/cli/dev/redis.ts',
+      'src/connect/open.ts',
+      'src/runtime/open.ts',
+    ]);
   });
 
   test('of Firestore are named only by its store, by documents, and by public type defaults', () => {

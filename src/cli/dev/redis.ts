@@ -9,7 +9,7 @@ export async function checkRedisConnection(settings: Environment, log: Log): Pro
   const failed = Promise.withResolvers<never>();
   const { client, connect } = await openRedis(
     { url, caFile, isCluster: REDIS_CLUSTER === 'on' },
-    { ...log, warn: ({ reason }) => failed.reject(reason) },
+    { ...log, warn: (fields) => failed.reject(Object(fields).reason) },
   );
   try {
     await Promise.race([connect(), failed.promise]);

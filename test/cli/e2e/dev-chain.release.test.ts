@@ -51,7 +51,9 @@ test('the keys in Redis last as long as the data folder, and a killed chain fini
   const second = await start(service.url, `--data-dir=${dataDir}`);
   await expect.poll(() => calls).toEqual(['extract', 'load', 'announce']);
   const client = await createClient({ url: REDIS_URL }).connect();
-  const keys = await client.keys(`${prefixOf(second.output())}ptk:dedup:ptk-dedup:*`).finally(() => client.destroy());
+  const keys = await client
+    .keys(`${prefixOf(second.output())}ptk:dedup:ptk-dedup:*`)
+    .finally(() => client.destroy());
   expect(keys).toHaveLength(3);
   expect(prefixOf(second.output())).toBe(prefixOf(first.output()));
   expect(await second.stop('SIGINT')).toEqual({ code: 0, signal: null });

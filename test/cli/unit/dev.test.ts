@@ -31,7 +31,9 @@ describe('--chain', () => {
   });
 
   test('gets the delayed messages beside a route', () => {
-    expect(finalTopicOf(nameRoutes(withChain(url, `orders=${url}`).toReversed(), []))).toBe('ptk-final');
+    expect(finalTopicOf(nameRoutes(withChain(url, `orders=${url}`).toReversed(), []))).toBe(
+      'ptk-final',
+    );
   });
 });
 

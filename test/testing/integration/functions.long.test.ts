@@ -28,7 +28,8 @@ function serviceWith(work?: (key: string) => unknown) {
 /** Publishes with Google's client. */
 async function publish(topic: string, all: readonly Record<string, string>[], orderingKey = '') {
   const pubsub = new PubSub();
-  for (const attributes of all) await pubsub.topic(topic).publishMessage({ attributes, orderingKey });
+  for (const attributes of all)
+    await pubsub.topic(topic).publishMessage({ attributes, orderingKey });
   await pubsub.close();
 }
 
@@ -60,7 +61,11 @@ test('the chain and a route keep the order of an ordering key, also for a slow s
   await emulator().startFunctions({ chain: chain.service, routes: { 'ptk-final': route.service } });
   await publish('ptk-final', [{ 'ptk-key': 'extract' }], 'sales');
   await expect.poll(() => chain.keys).toEqual(['extract']);
-  const steps = [{ 'ptk-key': 'check' }, { 'ptk-key': 'load', ...later }, { 'ptk-key': 'announce' }];
+  const steps = [
+    { 'ptk-key': 'check' },
+    { 'ptk-key': 'load', ...later },
+    { 'ptk-key': 'announce' },
+  ];
   await publish('ptk-final', steps, 'sales');
 
   await time.advance(10 * minuteMs - 1);
