@@ -57,7 +57,7 @@ test('the chain delivers numbered steps once, in order and on time', async () =>
 });
 
 test('the chain and a route keep the order of an ordering key, also for a slow service', async () => {
-  const [chain, route] = [serviceWith(() => sleep(400)), serviceWith()];
+  const [chain, route] = [serviceWith((key) => key === 'extract' && sleep(1_000)), serviceWith()];
   await emulator().startFunctions({ chain: chain.service, routes: { 'ptk-final': route.service } });
   await publish('ptk-final', [{ 'ptk-key': 'extract' }], 'sales');
   await expect.poll(() => chain.keys).toEqual(['extract']);
