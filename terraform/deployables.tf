@@ -35,7 +35,7 @@ locals {
       filter      = null
       # The delay function cannot keep an order, and an early message that fifo nacks would block its predecessor.
       ordering              = name == "dedup" || (name == "fifo" && local.early == "park")
-      max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : var.subscription.max_delivery_attempts
+      max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : coalesce(var.subscription.max_delivery_attempts, 10)
       ack_deadline_seconds  = coalesce(var.subscription.ack_deadline_seconds, max(local.request_seconds[name], coalesce(var.functions.timeout_seconds, 0)))
       timeout_seconds       = coalesce(var.functions.timeout_seconds, min(local.request_seconds[name], coalesce(var.subscription.ack_deadline_seconds, 600)))
       retention_seconds     = coalesce(var.subscription.retention_seconds, 604800)

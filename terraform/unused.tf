@@ -56,7 +56,7 @@ locals {
       "subscription.ack_deadline_seconds" = var.subscription.ack_deadline_seconds != null
       "functions.timeout_seconds"         = var.functions.timeout_seconds != null
     } },
-    { met = local.enabled.dedup || var.features.delay, need = "dedup or delay, because fifo has fifo.max_delivery_attempts and a route has no limit", set = { "subscription.max_delivery_attempts" = var.subscription.max_delivery_attempts != 10 } },
+    { met = local.enabled.dedup || var.features.delay, need = "dedup or delay, because fifo has fifo.max_delivery_attempts and a route has no limit", set = { "subscription.max_delivery_attempts" = var.subscription.max_delivery_attempts != null } },
     { met = local.uses_final, need = "dedup, delay, or fifo without topics.fifo", set = { "topics.final" = var.topics.final != null } },
     { met = var.features.fifo || (local.has_routes && var.features.route_relay), need = "fifo, or routes with features.route_relay", set = { "fifo.relay_topics" = length(var.fifo.relay_topics) > 0 } },
     { met = var.features.delay || length(local.retrying) > 0, need = "delay, routes or stored retries", set = { "queues.region" = var.queues.region != null } },

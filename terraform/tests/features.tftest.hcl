@@ -137,7 +137,7 @@ run "given_topics_are_not_made" {
   }
 
   assert {
-    condition     = output.environment.fifo.SINK == "https://example.org/orders"
+    condition     = local.environment.fifo.SINK == "https://example.org/orders" && output.environment.fifo.SINK == "https://example.org"
     error_message = "SINK: ${output.environment.fifo.SINK}"
   }
 }

@@ -165,7 +165,7 @@ const ignored = [
       settings: Object.fromEntries(
         ['dedup', 'fifo', 'delay', 'release'].map((name) => [name, { LOG_LEVEL: 'warn' }]),
       ),
-      subscription: { ack_deadline_seconds: 60, max_delivery_attempts: 20 },
+      subscription: { ack_deadline_seconds: 60, max_delivery_attempts: 10 },
       functions: { timeout_seconds: 60 },
       dedup_backend: 'redis',
       cache: { create: false, instance: 'keys', two_tier: true, vpc_connector: connector },

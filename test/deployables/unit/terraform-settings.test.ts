@@ -76,7 +76,7 @@ describe('Terraform', () => {
       configurations.get('modules/subscription/variables.tf')?.variable?.ordering?.[0],
     ).toMatchObject({ default: false });
     expect(configurations.get('deployables.tf')?.module?.subscription?.[0]?.ordering).toContain(
-      'entry_point == "route"',
+      'local.deployed[each.key].ordering',
     );
     expect(
       only('google_cloudfunctions2_function').filter(({ body }) => 'event_trigger' in body),

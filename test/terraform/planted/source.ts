@@ -98,7 +98,7 @@ export const sourceFaults: readonly Planted[] = [
     edits: [
       {
         file: 'variables.tf',
-        from: 'var.functions.timeout_seconds <= 600',
+        from: 'var.functions.max_instances <= 1000',
         to: 'var.functions.timeout_seconds <= var.subscription.ack_deadline_seconds',
       },
     ],

@@ -80,7 +80,7 @@ test.concurrent('the library module of 0.7.0 keeps its subscriptions, and never 
   const { expect } = context;
   const { root, mock, configure } = await openProject(context);
   installRelease(root, '0.7.0');
-  const withInputs = (more: Json = {}, drained: readonly string[] = []) =>
+  const withInputs = (more: Json = {}, drained: readonly string[] = [], inputs: Json = {}) =>
     configure({
       source: '../../modules/library',
       name: 'shop',
@@ -93,6 +93,7 @@ test.concurrent('the library module of 0.7.0 keeps its subscriptions, and never 
         ...more,
       },
       drained,
+      ...inputs,
     });
   expect([...(await withInputs().init()), ...(await withInputs().apply())]).toEqual([]);
 
@@ -125,6 +126,9 @@ test.concurrent('the library module of 0.7.0 keeps its subscriptions, and never 
   const settings = async () => (await mock.inventory()).filter((name) => /^firestore/.test(name));
   const before = await settings();
   expect(await withInputs(added).destroy()).toEqual([]);
+  expect(await settings()).toEqual(before);
+  const again = { firestore: { create: false, indexes: false }, queues: { generation: 2 } };
+  expect(await withInputs({}, [], again).apply()).toEqual([]);
   expect(await settings()).toEqual(before);
 });
 
