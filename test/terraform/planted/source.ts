@@ -99,7 +99,7 @@ export const sourceFaults: readonly Planted[] = [
       {
         file: 'variables.tf',
         from: 'var.functions.max_instances <= 1000',
-        to: 'var.functions.timeout_seconds <= var.subscription.ack_deadline_seconds',
+        to: 'var.functions.max_instances <= var.subscription.ack_deadline_seconds',
       },
     ],
     foundBy: 'lint',
@@ -115,7 +115,7 @@ export const sourceFaults: readonly Planted[] = [
       },
     ],
     foundBy: 'lint',
-    says: /check\.retry_pace has 1 conditions; the tests expect 0 failures/,
+    says: /removed_routes has 1 conditions; the tests expect 0 failures/,
   },
   {
     kind: 'payloads without a TTL policy',
