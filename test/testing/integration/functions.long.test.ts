@@ -68,6 +68,8 @@ test('the chain and a route keep the order of an ordering key, also for a slow s
   ];
   await publish('ptk-final', steps, 'sales');
 
+  await time.advance(0);
+  expect(chain.keys).toEqual(['extract', 'check']);
   await time.advance(10 * minuteMs - 1);
   for (const { keys } of [chain, route]) expect(keys).toEqual(['extract', 'check']);
   await time.advance(1_000);
