@@ -140,7 +140,7 @@ export const appEngineSettings = ({ project, routes }: Deployment): Environment 
 export function resourcesOf(deployment: Deployment, origin: string): Resources {
   const { project, routes } = deployment;
   const functions = functionsOf(deployment);
-  const subscriptions = functions.flatMap(({ kind, name, topic }) => [
+  const subscriptions = functions.flatMap(({ kind, name, topic, settings }) => [
     {
       name: `${name}-dead-letter`,
       topic: `${name}-dead-letter`,
@@ -151,7 +151,13 @@ export function resourcesOf(deployment: Deployment, origin: string): Resources {
     {
       name,
       topic,
-      pushConfig: { pushEndpoint: `${origin}/${name}/` },
+      pushConfig: {
+        pushEndpoint: `${origin}/${name}/`,
+        // A function without a database does not register, so the tools know it by this account.
+        ...(settings.REDIS_URL && {
+          oidcToken: { serviceAccountEmail: `${name}-invoker@${project}.iam.gserviceaccount.com` },
+        }),
+      },
       enableMessageOrdering: kind !== 'delay',
       ackDeadlineSeconds: ackDeadlinesSeconds[kind],
       messageRetentionDuration: `${retentionSecondsOf(kind)}s`,

@@ -1,5 +1,6 @@
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
+import { isDeadLetter } from '../../shared/failures/redrive/restore.ts';
 
 type FunctionFacts = {
   /** Whether the subscription has ordering enabled; `undefined` if that is unknown. */
@@ -26,6 +27,15 @@ export function orderingWarningOf(
     ? 'ordering key not honoured: the subscription has no message ordering; number the messages in a stream, or drain the subscription and create it again with message ordering'
     : undefined;
 }
+
+/**
+ * Whether only an ordering key could order a message. A dead letter keeps its ordering key, but has
+ * already left its order, also if it is redriven outside its stream.
+ */
+export const reliesOnOrderingKey = (message: Pick<Message, 'attributes'>): boolean =>
+  !(attribute.stream in message.attributes) &&
+  !(attribute.formerStream in message.attributes) &&
+  !isDeadLetter(message);
 
 /** Names the subscription, so that each subscription of a process gets its own warning. */
 export const libraryOrderingWarningOf = (subscription: string): string =>

@@ -1,9 +1,12 @@
 import { BoundedCache } from '../../shared/core/bounded-cache.ts';
 import { attribute, type Message } from '../../shared/core/message.ts';
 import { warnOnce } from '../../shared/core/warn-once.ts';
-import { reliesOnOrderingKey } from '../../shared/failures/redrive/restore.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { libraryOrderingWarningOf, orderingWarningOf } from './decide-ordering-keys.ts';
+import {
+  libraryOrderingWarningOf,
+  orderingWarningOf,
+  reliesOnOrderingKey,
+} from './decide-ordering-keys.ts';
 import type { SubscriptionConfig, TransportRules } from './subscription.ts';
 import type { Wrapper } from './wrappers.ts';
 

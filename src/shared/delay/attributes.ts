@@ -140,3 +140,19 @@ export function countIn({ attributes }: Attributes, name: string, absent = '0'):
  * @throws MALFORMED_MESSAGE
  */
 export const delayCountOf = (message: Attributes): string => countIn(message, attribute.delayCount);
+
+/** Begins the reason why the delay function refuses an ordering key (**wire**). */
+export const unorderedDelay = 'the delay function cannot keep the order of an ordering key';
+
+/**
+ * Tasks run in any order, and even a message without a delay could overtake an earlier one. A stream
+ * is sorted afterwards, and a message that was redriven outside its stream has left its order.
+ * @throws MALFORMED_MESSAGE
+ */
+export function refuseOrderingKey({ orderingKey, attributes }: Message): void {
+  if (!orderingKey || attribute.stream in attributes || attribute.formerStream in attributes)
+    return;
+  throw malformed(
+    `${unorderedDelay}; number the messages with ${attribute.stream} and ${attribute.sequence}, publish them to the topic after the delay function, or remove the ordering key. A retry of this dead letter removes it`,
+  );
+}

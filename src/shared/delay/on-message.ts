@@ -23,7 +23,6 @@ import type { PayloadStore, RecordStore, Scheduler } from '../core/ports.ts';
 import { pause } from '../core/time.ts';
 import type { DedupRecord } from '../dedup/decide.ts';
 import { createIdempotent } from '../dedup/idempotent.ts';
-import { reliesOnOrderingKey, unorderedDelay } from '../failures/redrive/restore.ts';
 import { withAttributes } from '../outbox/decide.ts';
 import {
   allowedTarget,
@@ -31,6 +30,7 @@ import {
   countIn,
   delayCountOf,
   messageToRelease,
+  refuseOrderingKey,
   type Targets,
   targetOf,
   warnOfTimeAsDelay,
@@ -144,11 +144,7 @@ export function createDelay(parts: DelayParts): VerdictHandler {
     const plan = planDelay({ ...message, publishTimeMs }, clock.nowMs(), rules);
     const outgoing = withoutInstructions(forwarded(message, key));
     if (plan.kind === 'now' && (await isThere(message, target))) return ack('processed');
-    // Even a message without a delay could overtake an earlier one.
-    if (message.orderingKey && reliesOnOrderingKey(message))
-      throw malformed(
-        `${unorderedDelay}; number the messages with ${attribute.stream} and ${attribute.sequence}, publish them to a route's topic, or remove the ordering key. A retry of this dead letter removes it`,
-      );
+    refuseOrderingKey(message);
     if (plan.kind === 'now') return publishNow(message, outgoing, target);
     const delayCount = delayCountOf(message);
     const released = messageToRelease(outgoing);

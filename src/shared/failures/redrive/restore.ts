@@ -1,6 +1,7 @@
 import { withAbsoluteDueTime } from '../../core/due.ts';
 import { forwardedAttributes } from '../../core/forwarded-messages.ts';
 import { attribute, filterAttributes, type OutgoingMessage } from '../../core/message.ts';
+import { unorderedDelay } from '../../delay/attributes.ts';
 import { type DeadLetterInfo, deadLetterPolicyAttributes, ownTopicOf } from './parse.ts';
 
 /**
@@ -14,9 +15,6 @@ const sequenceAttributes: readonly string[] = [
   attribute.epoch,
   attribute.source,
 ];
-
-/** Begins the reason why the delay function refuses an ordering key (**wire**). */
-export const unorderedDelay = 'the delay function cannot keep the order of an ordering key';
 
 /**
  * The message as it was before dead-lettering, with its original key and first publish time, so
@@ -80,15 +78,6 @@ export const isDeadLetter = ({ attributes }: Pick<OutgoingMessage, 'attributes'>
   attribute.deadReason in attributes ||
   deadLetterPolicyAttributes[redrivenAttribute in attributes ? 'attempts' : 'subscription'] in
     attributes;
-
-/**
- * Whether only an ordering key could order a message. A dead letter keeps its ordering key, but has
- * already left its order, also if it is redriven outside its stream.
- */
-export const reliesOnOrderingKey = (message: Pick<OutgoingMessage, 'attributes'>): boolean =>
-  !(attribute.stream in message.attributes) &&
-  !(attribute.formerStream in message.attributes) &&
-  !isDeadLetter(message);
 
 export const withoutSequence = (message: OutgoingMessage): OutgoingMessage => ({
   ...message,

@@ -1,9 +1,9 @@
 import { Firestore, type Settings } from '@google-cloud/firestore';
-import { invalid } from '../../core/errors.ts';
-import { trimAndUnquote } from '../../core/options.ts';
-import { codeOf, grpcCode } from '../google/grpc.ts';
-import { beforeFirstRequest, withWorkarounds } from './internals.ts';
-import { firestoreSettings } from './settings.ts';
+import { beforeFirstRequest, withWorkarounds } from '../shared/backends/firestore/internals.ts';
+import { firestoreSettings } from '../shared/backends/firestore/settings.ts';
+import { codeOf, grpcCode } from '../shared/backends/google/grpc.ts';
+import { invalid } from '../shared/core/errors.ts';
+import { trimAndUnquote } from '../shared/core/options.ts';
 
 const defaultId = '(default)';
 
