@@ -7,6 +7,7 @@ import { createClient } from 'redis';
 import { expect, onTestFinished, test } from 'vitest';
 import { serveOnLoopback } from '../../../src/runtime/context/loopback-server.ts';
 import { root } from '../../rules/source.ts';
+import { runInProcess } from '../../support/processes/command.ts';
 import { startDev } from '../../support/processes/dev.ts';
 import { startRedisServer } from '../../support/servers/redis-server.ts';
 import { refusingAddress } from '../../support/servers/refusing-port.ts';
@@ -62,6 +63,7 @@ test('the keys in Redis last as long as the data folder, and a killed chain fini
   await third.publish('ptk-delayed', 'x', step('extract', 1));
   for (const name of ['ptk-fifo', 'ptk-route-ptk-dedup-out'])
     await expect.poll(third.output).toContain(`${name} delivered key=extract`);
+  expect(await runInProcess(['doctor'], third.env)).toEqual([0, expect.any(String)]);
   expect(third.output()).not.toMatch(/hunter2| (warn|error) /);
 });
 
