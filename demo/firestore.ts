@@ -7,7 +7,7 @@ import type { DemoDatabase } from './database.ts';
 
 /** References of a client that has made no call yet need the project to be given. */
 export function demoFirestore(projectId: string): DemoDatabase {
-  const db = firestoreClient({ projectId });
+  const db = firestoreClient({ projectId, databaseId: '(default)' });
   const effects = db.collection('ptk-demo-effects');
   return {
     place: 'documents in ptk-demo-effects',
