@@ -1,5 +1,5 @@
 import type { Transaction } from '@google-cloud/firestore';
-import { firestoreClient } from '../src/low-level/firestore-client.ts';
+import { firestoreClient } from '../src/shared/backends/firestore/client.ts';
 import { firestoreStreamStore } from '../src/shared/backends/firestore/streams.ts';
 import { system } from '../src/shared/core/time.ts';
 import type { Effect } from './check.ts';

@@ -68,6 +68,8 @@ describe('time, randomness and environment', () => {
         'src/shared/backends/packages.ts',
         'src/shared/backends/google/rest.ts',
         'src/shared/backends/firestore/open.ts',
+        // `firestoreClient` follows `FIRESTORE_DATABASE`, as Google's clients follow their variables.
+        'src/shared/backends/firestore/client.ts',
         // The version of a row is a UUID, as its column demands.
         'src/shared/backends/postgres/table.ts',
         // The id of this copy of the package, in an SQL comment. The simulator never runs Postgres.

@@ -7,7 +7,7 @@ import {
 const sentences: Readonly<Record<KnownReason, string>> = {
   attempts: 'The message failed on every attempt that it was allowed.',
   malformed:
-    'The body or an attribute of the message is invalid, so another attempt would fail too.',
+    'The message has an invalid body or attribute, or an instruction that cannot be followed.',
   conflict: 'Another message with the same key and different content was handled first.',
   abandoned:
     'A handler with external effects was interrupted, so it is unknown whether its effect happened.',

@@ -1,6 +1,7 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { readOptions } from '../core/options.ts';
+import type { Publisher } from '../core/ports.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
 import { relayBackoffMs, type Unnumbered } from './decide.ts';
 import { outboxOptions } from './options.ts';
@@ -22,7 +23,16 @@ const mostFailures = 4;
  * published it. It takes no lease: a copy has the same number, which its stream drops.
  */
 export function createRepublisher(parts: SequencerParts) {
-  const { publisher, log } = parts;
+  const { log } = parts;
+  /** The last error of each topic. */
+  const errors = new Map<string, unknown>();
+  const publisher: Publisher = {
+    publish: (topic, ...rest) =>
+      parts.publisher.publish(topic, ...rest).catch((error: unknown) => {
+        errors.set(topic, error);
+        throw error;
+      }),
+  };
   const { clock } = parts.system;
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
@@ -117,11 +127,15 @@ export function createRepublisher(parts: SequencerParts) {
       const owed = [...left.values().flatMap((own) => own.values())].filter(
         (one) => !one.isRejected,
       );
-      if (owed[0])
+      if (owed[0]) {
+        const { stream, topic } = owed[0];
+        const cause = errors.get(topic);
         throw new ToolkitError(
           'SERVICE_UNAVAILABLE',
-          `${owed.length} numbered messages may not have reached their topic, and their streams wait, such as ${owed[0].stream}; call close() again, or run a relay: npx pubsub-toolkit relay --once`,
+          `${owed.length} numbered messages may not have reached their topic, so streams such as ${stream} on ${topic} wait: ${cause ? textOf(cause) : 'see the log'}. Once that is fixed, call close() again, or run npx pubsub-toolkit relay --once`,
+          cause,
         );
+      }
       if (refusal) throw refusal;
     },
   };

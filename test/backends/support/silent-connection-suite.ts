@@ -2,7 +2,7 @@ import { Redis } from 'ioredis';
 import { createClient, createClientPool, createCluster } from 'redis';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { startEmulator } from '../../../src/emulator/server.ts';
-import { firestoreClient } from '../../../src/low-level/firestore-client.ts';
+import { firestoreClient } from '../../../src/shared/backends/firestore/client.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import {
   ioredisClient,

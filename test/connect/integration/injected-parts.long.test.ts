@@ -2,7 +2,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { describe, expect, inject, onTestFinished, test, vi } from 'vitest';
 import { connect } from '../../../src/connect/connect.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
-import { firestoreClient } from '../../../src/low-level/firestore-client.ts';
+import { firestoreClient } from '../../../src/shared/backends/firestore/client.ts';
 import { newKeyPrefix, newProjectId } from '../../support/data/unique-names.ts';
 import {
   databaseOptions,

@@ -3,7 +3,7 @@ import { PubSub } from '@google-cloud/pubsub';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
-import { firestoreClient } from '../../../src/low-level/firestore-client.ts';
+import { firestoreClient } from '../../../src/shared/backends/firestore/client.ts';
 import { neededIndexes } from '../../../src/shared/backends/firestore/setup.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';

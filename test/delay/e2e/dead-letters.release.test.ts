@@ -188,6 +188,8 @@ test('a message that relies on its ordering key is a dead letter, and a retry de
   await untilAcked();
   const [letter] = await list();
   expect([letter.key, letter.reason, held('final')]).toEqual(['a', 'malformed', []]);
+  // A replay would be refused again, so none is offered.
+  expect(letter.outOfOrder).toEqual({});
   expect(await run(['retry', letter.id])).toMatchObject({ published: 1 });
   await expect.poll(() => held('final')).toMatchObject([{ attributes: { 'ptk-key': 'a' } }]);
 });

@@ -2,8 +2,8 @@ import type { Firestore } from '@google-cloud/firestore';
 import { afterAll, onTestFinished } from 'vitest';
 import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../../src/connect/api.ts';
 import { manualTime } from '../../../src/entry/emulator.ts';
-import { firestoreClient } from '../../../src/low-level/firestore-client.ts';
 import type { Delivered } from '../../../src/runtime/context/message.ts';
+import { firestoreClient } from '../../../src/shared/backends/firestore/client.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
 import {

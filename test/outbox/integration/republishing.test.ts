@@ -50,7 +50,7 @@ describe.each(['outbox', 'compact'] as const)('a sequencer in mode %s, without a
     await Promise.all(upTo(130).map((n) => publish(draft(`k${n}`))));
     await expect(close()).rejects.toMatchObject({
       code: 'SERVICE_UNAVAILABLE',
-      message: expect.stringMatching(/^130 numbered messages .* relay/),
+      message: expect.stringMatching(/^130 numbered messages .* s on t wait: .*down.* relay/),
     });
     failing.clear();
     await close();

@@ -10,7 +10,6 @@ import type {
   WriteBatch,
 } from '@google-cloud/firestore';
 import { checkParts } from '../../core/guards.ts';
-import { lazy } from '../../core/lazy.ts';
 import type { Version } from '../../core/ports.ts';
 import { type AuthHeaderSource, authHeadersOf } from '../google/auth-headers.ts';
 import { type ClientConfig, firestoreServiceName, withoutStreamRetries } from './settings.ts';
@@ -77,11 +76,10 @@ export function withWorkarounds(db: Firestore): Firestore {
   return db;
 }
 
-/** Holds the client's requests until `check` has passed once. They fail with its error. */
-export function beforeFirstRequest(db: Firestore, check: () => Promise<void>): void {
+/** Runs `check` before each request of the client, which then fails with its error. */
+export function beforeRequests(db: Firestore, check: () => Promise<void>): void {
   const initialize = Reflect.get(db, 'initializeIfNeeded').bind(db);
-  const checked = lazy(check);
-  Reflect.set(db, 'initializeIfNeeded', (tag: string) => initialize(tag).then(checked));
+  Reflect.set(db, 'initializeIfNeeded', (tag: string) => initialize(tag).then(check));
 }
 
 /** The endpoint and credentials of a client, for the admin API, which the client does not offer. */

@@ -1,7 +1,7 @@
 import type { CoveringReplay, OutOfOrder } from '../../core/diagnosis.ts';
 import { tryParseJson } from '../../core/json.ts';
 import { attribute, instantMsOf, type Message, streamSourceOf } from '../../core/message.ts';
-import { shortName } from '../../core/names.ts';
+import { delayConsumer, shortName } from '../../core/names.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
 import {
   type DeadLetterInfo,
@@ -40,6 +40,8 @@ export const wholeSecondOf = (atMs: number): number => Math.floor(atMs / 1_000) 
 function outOfOrderOf(letter: Letter): OutOfOrder | undefined {
   const { consumer, subscription, stream, seq, reason, orderingKey, publishedMs } = letter;
   if (stream === '' ? !orderingKey : !consumesSequence(reason)) return undefined;
+  // The delay function would refuse the ordering key again.
+  if (stream === '' && consumer === delayConsumer) return {};
   if (subscription === '' || !publishedMs || beyondReplay.includes(reason)) return {};
   // A replay selects the messages of a stream by when they were numbered.
   const source = stream === '' ? undefined : streamSourceOf(letter);

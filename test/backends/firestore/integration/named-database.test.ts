@@ -63,7 +63,10 @@ test('a program whose records are in (default) must name its database', async ()
 test('so must a program whose keys are in a collection of another name', async () => {
   const { client } = project();
   await client({ databaseId: '(default)' }).doc('seen/1').set({});
-  await expect(firestoreRecordStore(client(), system.clock, 'seen').get('1')).rejects.toThrow(
+  await expect(client().doc('/seen/1').get()).rejects.toThrow(namesTheFix);
+  const used = client();
+  await used.collection('other').get();
+  await expect(firestoreRecordStore(used, system.clock, 'seen').get('1')).rejects.toThrow(
     namesTheFix,
   );
 });

@@ -1,5 +1,5 @@
 import { Firestore, setLogFunction } from '@google-cloud/firestore';
-import { firestoreClient } from '../../../../src/low-level/firestore-client.ts';
+import { firestoreClient } from '../../../../src/shared/backends/firestore/client.ts';
 import { firestoreRecordStore } from '../../../../src/shared/backends/firestore/records.ts';
 import { system } from '../../../../src/shared/core/time.ts';
 
