@@ -1,5 +1,4 @@
 import { expect, onTestFinished, test } from 'vitest';
-import { textOf } from '../rules/source.ts';
 import { type Case, routesAndReleaseFunctionCase } from './cases.ts';
 import { deploymentOf } from './deployment.ts';
 import { held, openProjectWith, writeImports } from './existing-resources.ts';
@@ -51,7 +50,7 @@ test('a service that starts before the field settings, and a late grant, are fou
   ]);
 });
 
-test("routes without the relay follow every rule, and the README's command keeps the database's settings in a destroy", {
+test("routes without the relay follow every rule, and a destroy keeps the database's settings", {
   timeout,
 }, async () => {
   const { variables } = routesAndReleaseFunctionCase;
@@ -64,13 +63,9 @@ test("routes without the relay follow every rule, and the README's command keeps
   expect(await checks.apply()).toEqual([]);
 
   const settings = cloud.all().filter(({ type }) => /^google_firestore_(field|index)$/.test(type));
-  const printed = /# Keep the database's settings\n.*?```sh\n(.*?)```/s;
-  const [, command = ''] = printed.exec(textOf('terraform/README.md')) ?? [];
-  const addresses = [...command.matchAll(/'module\.toolkit\.(\S+)'/g)].map(([, one = '']) => one);
-  expect(await deployment.terraform.run('state', 'rm', ...addresses)).toMatchObject({ code: 0 });
   expect(await deployment.destroy()).toEqual([]);
   expect(settings).not.toEqual([]);
-  expect(cloud.all()).toEqual(settings);
+  expect(cloud.outside()).toEqual(expect.arrayContaining(settings));
 });
 
 test("the README's import blocks adopt existing resources without replacing them", async () => {

@@ -15,8 +15,10 @@ import { openSimulated, type Simulated } from './simulated.ts';
 import { treeOfRepository } from './workspace.ts';
 
 const features = { keep_dedup: true, fifo: true, delay: true };
+const delay = { release: 'function' };
 const lowest = {
   features,
+  delay,
   routes: { billing: { ...billingRoute, timeout_seconds: 1 } },
   functions: { timeout_seconds: 10 },
   subscription: {
@@ -33,6 +35,7 @@ const lowest = {
 };
 const highest = {
   features,
+  delay,
   routes: {
     billing: { ...billingRoute, timeout_seconds: 300, topic: 'other', filter: 'attributes:paid' },
   },
@@ -53,7 +56,7 @@ const highest = {
 const inputs = {
   // Delays are turned off here, because with them handled keys are kept for longer than any
   // subscription retains messages.
-  'lowest, without delay': { ...lowest, features: { ...features, delay: false } },
+  'lowest, without delay': { ...lowest, features: { ...features, delay: false }, delay: {} },
   lowest,
   highest,
 };
@@ -63,13 +66,13 @@ let simulated: Simulated;
 const applied = new Map<string, World>();
 
 beforeAll(async () => {
-  const variables = { project_id: projectId, delay: { release: 'function' } };
+  const variables = { project_id: projectId };
   simulated = await openSimulated({ name: 'halfway', folder: '.', variables });
   for (const [name, given] of Object.entries(inputs)) {
     const deployment = simulated.withVariables(given);
     // The highest inputs nack early messages, which needs a new subscription without ordering.
     const replace = '-replace=module.subscription["fifo"].google_pubsub_subscription.this';
-    const outcome = await deployment.terraform.run('apply', '-auto-approve', replace);
+    const outcome = await deployment.terraform.run('apply', '-auto-approve', '-no-color', replace);
     expect(errorsOf(outcome)).toEqual([]);
     applied.set(name, worldOf(await deployment.state()));
   }

@@ -90,6 +90,8 @@ test("a change that would lose a route's messages needs drained", { timeout }, a
     'routes.billing.topic',
     'routes.billing.create_topic',
     'routes.billing.filter',
+    // topics.final still names the topic that only this route created.
+    `projects/${projectId}/topics/orders`,
   ];
   const refusal = sentence(await simulated.withVariables({ routes }).plan());
   for (const input of drained) expect.soft(refusal).toContain(`drained = ["${input}"]`);
