@@ -26,7 +26,7 @@ locals {
   # Naming a topic in an input, or removing the function or route that it was created for, takes it out of the configuration.
   lasting_of_topics = {
     for topic in local.used_topics : topic => {
-      lost  = contains(local.made_topic_ids, topic) ? "the topic must be imported, and a destroy would then delete it" : "the topic would be deleted while it is in use. To manage it elsewhere, first remove it from the state with terraform state rm"
+      lost  = contains(local.made_topic_ids, topic) ? "the topic must be imported, and a destroy would then delete it" : "the topic would be deleted while it is in use, even with drained, unless you first remove it from the state with terraform state rm"
       value = contains(local.made_topic_ids, topic) ? "created by this module" : "not created by this module"
     }
   }

@@ -26,7 +26,11 @@ const second = {
   ...first,
   features: { ...first.features, route_relay: false },
   routes: { billing: { ...billingRoute, timeout_seconds: 120 } },
-  subscription: { max_delivery_attempts: 5, ack_deadline_seconds: 120, retention_seconds: 864_000 },
+  subscription: {
+    max_delivery_attempts: 5,
+    ack_deadline_seconds: 120,
+    retention_seconds: 2_678_400,
+  },
   fifo: { relay_topics: [], max_delivery_attempts: 100 },
   settings: { fifo: { FIFO_MAX_ATTEMPTS: '3' } },
   delay: { mode: 'handler' },
