@@ -24,6 +24,7 @@ const layers = {
   runtime: /^src\/runtime\//,
   operator: /^src\/operator\//,
   deployable: /^(functions|appengine)\//,
+  stack: /^src\/stack\//,
   console: /^src\/console\//,
   command: /^src\/cli\//,
   servers: /^tools\/scripts\/servers\//,
@@ -55,14 +56,43 @@ const allowed: Readonly<Record<Layer, readonly (Layer | `${'type' | 'late'} ${La
     'late schemas',
   ],
   emulator: ['emulator', 'type core', 'schemas'],
-  testing: [...library, 'runtime', 'operator', 'connect', 'console', 'emulator', 'testing'],
+  testing: [
+    ...library,
+    'runtime',
+    'operator',
+    'connect',
+    'console',
+    'emulator',
+    'stack',
+    'testing',
+  ],
   runtime: [...library, 'runtime'],
   operator: [...library, 'runtime', 'operator'],
   deployable: [...library, 'runtime', 'operator', 'deployable'],
+  stack: [...library, 'runtime', 'operator', 'emulator', 'deployable', 'stack'],
   console: [...library, 'runtime', 'operator', 'console', 'emulator'],
-  command: [...library, 'emulator', 'runtime', 'operator', 'deployable', 'console', 'command'],
+  command: [
+    ...library,
+    'emulator',
+    'runtime',
+    'operator',
+    'stack',
+    'deployable',
+    'console',
+    'command',
+  ],
   servers: ['servers'],
-  demo: [...library, 'lowLevel', 'emulator', 'runtime', 'operator', 'command', 'servers', 'demo'],
+  demo: [
+    ...library,
+    'lowLevel',
+    'emulator',
+    'runtime',
+    'operator',
+    'stack',
+    'command',
+    'servers',
+    'demo',
+  ],
 };
 
 const layerOf = (path: string) =>
@@ -205,6 +235,11 @@ test.each([
   'src/shared/backends/transports/pull.ts',
 ])('%s loads no package', (path) => {
   expect([...loadedWith(path)].filter((target) => !isOurs(target) && !isNodes(target))).toEqual([]);
+});
+
+test('pubsub-toolkit/testing loads the deployables only for startFunctions', () => {
+  expect(loadedWith('src/testing/functions.ts')).toContain('express');
+  expect(loadedWith('src/testing/index.ts')).not.toContain('express');
 });
 
 test('the package rule follows transitive imports, and fails for a missing file', () => {

@@ -1,7 +1,8 @@
 import type { Environment } from '../../shared/core/options.ts';
-import { project } from './decide-deployment.ts';
+import type { RouteFlag } from '../../stack/decide-names.ts';
 import { localNames } from './decide-host.ts';
-import type { RouteFlag } from './decide-routes.ts';
+
+export const project = 'local';
 
 /** Values that reset the variables that a shell may have set for another deployment. */
 const neutral = {
@@ -27,6 +28,19 @@ export const clientVariables = (
   STORE: 'firestore',
   ...Object.fromEntries(Object.entries(neutral).filter(([name]) => shell[name])),
 });
+
+/**
+ * The settings with which the chain's `dedup` function keeps its keys in the shell's Redis.
+ * @param keyPrefix separates them from the keys of other runs, and of a real deployment
+ */
+export function redisSettings(shell: Environment, keyPrefix: string): Environment | undefined {
+  const { REDIS_CLUSTER, REDIS_CA_FILE } = shell;
+  const REDIS_URL = shell.REDIS_URL?.trim();
+  if (!REDIS_URL) return undefined;
+  if (!/^rediss?:$/.test(URL.parse(REDIS_URL)?.protocol ?? ''))
+    throw new Error('REDIS_URL must be a valid URL that starts with redis:// or rediss://');
+  return { REDIS_URL, REDIS_CLUSTER, REDIS_CA_FILE, COLLECTION_PREFIX: keyPrefix };
+}
 
 /**
  * The value of `no_proxy`: the hosts of the emulator and of routes with `http://` URLs, which a

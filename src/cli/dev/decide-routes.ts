@@ -1,16 +1,8 @@
 import { withoutSecret } from '../../runtime/config/settings.ts';
 import { idRule, topicName } from '../../shared/core/names.ts';
+import { chainTo, dedup, delay, type RouteFlag } from '../../stack/decide-names.ts';
 import { UsageError } from '../command-line/failure.ts';
 import { leadsTo, localNames } from './decide-host.ts';
-
-export type RouteFlag = { readonly topic: string; readonly url: string };
-
-export type Route = RouteFlag & {
-  /** The name of the route's subscription, function and consumer. */
-  readonly name: string;
-  /** False for a route of an earlier run. Its messages wait until `--route` names it again. */
-  readonly isActive: boolean;
-};
 
 const example = 'orders=http://127.0.0.1:8000/events';
 
@@ -41,26 +33,24 @@ export function mayHideList(url: string): boolean {
 }
 
 /**
- * Parses the values of `--route`.
+ * Parses the values of `--route` and `--chain`.
  * @param ports the emulator's port for each service
  * @param host the value of `--host`, which allows `http://` for every host
  * @throws UsageError
  */
 export function parseRoutes(
-  values: readonly string[],
+  {
+    route: values,
+    chain,
+  }: { readonly route: readonly string[]; readonly chain?: string | undefined },
   ports: Readonly<Record<string, number>>,
   host?: string,
 ): RouteFlag[] {
-  if (values.length === 0) throw new UsageError(`--route is required, such as --route ${example}`);
-  const routes: RouteFlag[] = [];
-  for (const value of values) {
-    const invalid = (rule: string) =>
-      new UsageError(`--route is "${withoutSecret(value)}"; ${rule}`);
-    const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
-    if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
-    if (isList(topic, address)) throw invalid('it is a list, so repeat --route for each route');
-    if (!topicName.test(topic) || /^goog|\//.test(topic))
-      throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+  if (values.length === 0 && chain === undefined)
+    throw new UsageError(`--route or --chain is required, such as --route ${example}`);
+  const invalidFor = (flag: string, value: string) => (rule: string) =>
+    new UsageError(`${flag} is "${withoutSecret(value)}"; ${rule}`);
+  const checkedUrl = (address: string, invalid: (rule: string) => Error): string => {
     const url = URL.parse(address);
     if (!url || !/^https?:$/.test(url.protocol))
       throw invalid('the URL must be valid, and start with http:// or https://');
@@ -76,57 +66,27 @@ export function parseRoutes(
       throw invalid(
         `the emulator uses port ${portOf(url)} too, so pass another --${service}-port (0 picks a free port)`,
       );
-    if (routes.some((other) => other.topic === topic && other.url === url.href))
+    return url.href;
+  };
+  const routes: RouteFlag[] = [];
+  if (chain !== undefined) {
+    const invalid = invalidFor('--chain', chain);
+    if (isList('', chain)) throw invalid('it is a list, but the chain ends at one URL');
+    routes.push(chainTo(checkedUrl(chain, invalid)));
+  }
+  for (const value of values) {
+    const invalid = invalidFor('--route', value);
+    const [, topic, address = ''] = /^([^=:]*)=(.*)$/s.exec(value.trim()) ?? [];
+    if (topic === undefined) throw invalid(`it must be TOPIC=URL, such as ${example}`);
+    if (isList(topic, address)) throw invalid('it is a list, so repeat --route for each route');
+    if (!topicName.test(topic) || /^goog|\//.test(topic))
+      throw invalid(`the topic must have ${idRule}, and must not start with goog`);
+    const url = checkedUrl(address, invalid);
+    const reads = (other: RouteFlag) =>
+      other.topic === topic || (other.isChain && (topic === delay.topic || topic === dedup.topic));
+    if (routes.some((other) => reads(other) && other.url === url))
       throw invalid('it is given twice, which would deliver every message twice');
-    routes.push({ topic, url: url.href });
+    routes.push({ topic, url });
   }
   return routes;
-}
-
-const same = (part: 'href' | 'origin' | 'pathname') => (flag: RouteFlag, earlier: Route) =>
-  new URL(flag.url)[part] === new URL(earlier.url)[part];
-
-/** Tests that match a `--route` flag to an earlier route of its topic, the strictest test first. */
-const routeMatchers: readonly ((flag: RouteFlag, earlier: Route) => boolean)[] = [
-  same('href'),
-  (...pair) => same('origin')(...pair) && same('pathname')(...pair),
-  same('origin'),
-  same('pathname'),
-  () => true,
-];
-
-/**
- * Names the routes. Keys and waiting messages are stored under the name, so a route keeps its name
- * when the flags are reordered or its URL changes.
- * @returns the given routes, followed by the earlier routes that match no flag
- */
-export function nameRoutes(flags: readonly RouteFlag[], earlier: readonly Route[]): Route[] {
-  const names = new Map<RouteFlag, string>();
-  const left = new Set(earlier.toSorted((a, b) => Number(b.isActive) - Number(a.isActive)));
-  for (const isLike of routeMatchers)
-    for (const flag of flags) {
-      const match = [...left].find((route) => route.topic === flag.topic && isLike(flag, route));
-      if (!match || names.has(flag)) continue;
-      names.set(flag, match.name);
-      left.delete(match);
-    }
-  const taken = new Set(earlier.map(({ name }) => name));
-  const given = flags.map((flag) => {
-    const name = names.get(flag) ?? freeName(flag.topic, taken);
-    taken.add(name);
-    return { ...flag, name, isActive: true };
-  });
-  return [...given, ...[...left].map((route) => ({ ...route, isActive: false }))];
-}
-
-/**
- * An unused name for a route. The name becomes part of a queue name, which allows at most 100
- * letters, digits and hyphens.
- */
-function freeName(topic: string, taken: ReadonlySet<string>): string {
-  const base = `ptk-route-${topic.replace(/[^A-Za-z\d]/g, '-').slice(0, 60)}`.toLowerCase();
-  let name = base;
-  for (let number = 2; taken.has(name) || name.endsWith('-dead-letter'); number++)
-    name = `${base}-${number}`;
-  return name;
 }

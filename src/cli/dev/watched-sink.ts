@@ -1,10 +1,10 @@
 import { connect } from 'node:net';
-import type { LoadedSink } from '../../../functions/sink-service.ts';
 import type { Handler } from '../../shared/core/delivery.ts';
 import { errorCodeOf, keptFailureOf, textOf } from '../../shared/core/errors.ts';
 import { dedupKeyOf, positionOf } from '../../shared/core/message.ts';
 import { pause, system } from '../../shared/core/time.ts';
-import { portOf, type Route, shownUrl } from './decide-routes.ts';
+import type { Route } from '../../stack/decide-names.ts';
+import { portOf, shownUrl } from './decide-routes.ts';
 import type { DevEvent, SinkResult } from './lines.ts';
 
 /** Error codes that mean that no request reached the route's URL. */
@@ -26,9 +26,9 @@ const connectTimeoutMs = 5_000;
  */
 export function watchedSink(
   { name: route, topic, url }: Route,
-  { handle: call }: LoadedSink,
+  call: Handler,
   report: (event: DevEvent) => void,
-): LoadedSink {
+): Handler {
   const { clock } = system;
   let isDown = false;
   const watch = async (code: string) => {
@@ -39,7 +39,7 @@ export function watchedSink(
     isDown = false;
     report({ sink: { route, url: shownUrl(url), state: 'up' } });
   };
-  const handle: Handler = async (message, context) => {
+  return async (message, context) => {
     const startedAtMs = clock.monotonicMs();
     const end = (outcome: SinkResult, code?: string, reason?: string) =>
       report({
@@ -58,7 +58,7 @@ export function watchedSink(
         },
       });
     try {
-      await (call as Handler)(message, context);
+      await call(message, context);
     } catch (error) {
       const { code } = keptFailureOf(error);
       const reason = code.startsWith('HTTP_') ? undefined : textOf(error);
@@ -69,7 +69,6 @@ export function watchedSink(
     }
     return end('delivered');
   };
-  return { handle };
 }
 
 function isListening(url: URL): Promise<boolean> {
