@@ -10,7 +10,7 @@ import { billingRoute, projectId } from './cases.ts';
 import { errorsOf } from './deployment.ts';
 import { emulatorWith } from './emulator-with.ts';
 import { deployedIn } from './rules/deployables.ts';
-import { type World, worldOf } from './rules/world.ts';
+import { createWorld, type World, worldOf } from './rules/world.ts';
 import { openSimulated, type Simulated } from './simulated.ts';
 import { treeOfRepository } from './workspace.ts';
 
@@ -107,7 +107,15 @@ describe('halfway through an apply', () => {
   ])(
     'functions with the inputs "%s" start beside the subscriptions of "%s"',
     async (own, other, expected) => {
-      const emulator = await emulatorWith(applied.get(other) as World, simulated.cloud);
+      // The plan never puts a function that nacks beside an ordered subscription.
+      const resources = (applied.get(other) as World)
+        .all()
+        .map((one) =>
+          own === 'highest' && one.values.name === 'ptk-fifo'
+            ? { ...one, values: { ...one.values, enable_message_ordering: false } }
+            : one,
+        );
+      const emulator = await emulatorWith(createWorld(resources), simulated.cloud);
       const changes: Record<string, unknown> = {};
       for (const { kind, environment } of deployedIn(applied.get(own) as World)) {
         if (kind === 'release' || kind === 'appengine') continue;
