@@ -27,7 +27,8 @@ resource "google_service_account" "deployable" {
 
 locals {
   sources = { dedup = local.topics.final, fifo = local.topics.fifo, delay = local.topics.delayed }
-  # The settings that differ between functions and their subscriptions.
+  # The settings that differ between functions and their subscriptions. In front of a topic, dedup nacks only during an outage,
+  # and a message that Pub/Sub then dead-letters is overtaken, so it gets the most attempts.
   deployed = merge(local.route_functions, {
     for name, enabled in local.enabled : name => {
       entry_point = name
@@ -35,7 +36,7 @@ locals {
       filter      = null
       # The delay function cannot keep an order, and an early message that fifo nacks would block its predecessor.
       ordering              = name == "dedup" || (name == "fifo" && local.early == "park")
-      max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : coalesce(var.subscription.max_delivery_attempts, 10)
+      max_delivery_attempts = name == "fifo" ? var.fifo.max_delivery_attempts : coalesce(var.subscription.max_delivery_attempts, lookup(local.sink_topics, name, null) == null ? 10 : 100)
       ack_deadline_seconds  = coalesce(var.subscription.ack_deadline_seconds, max(local.request_seconds[name], coalesce(var.functions.timeout_seconds, 0)))
       timeout_seconds       = coalesce(var.functions.timeout_seconds, min(local.request_seconds[name], coalesce(var.subscription.ack_deadline_seconds, 600)))
       retention_seconds     = coalesce(var.subscription.retention_seconds, 604800)

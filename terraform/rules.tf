@@ -111,6 +111,16 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
+      condition     = !var.features.delay || !var.features.fifo || var.features.dedup || var.topics.final != null || contains(concat(values(local.deployed)[*].topic, local.target_topics), local.topics.final)
+      error_message = "The delay function publishes a message without ptk-target to ${var.name_prefix}-final, but fifo reads topics.fifo, so the message would be lost. Set topics.final to that topic too. If you subscribe to ${var.name_prefix}-final yourself, add it to delay.target_topics to confirm that."
+    }
+
+    precondition {
+      condition     = var.subscription.minimum_backoff_seconds >= 1
+      error_message = "subscription.minimum_backoff_seconds is 0, so a short outage would use up the delivery attempts of a message. Set it to 1 or more."
+    }
+
+    precondition {
       condition     = length(local.double_deliveries) == 0
       error_message = "${join("; ", local.double_deliveries)}, which therefore gets messages twice. Keep only one of the functions, because fifo and routes also deduplicate, or give them different topics or filters."
     }

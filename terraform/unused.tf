@@ -57,6 +57,7 @@ locals {
       "functions.timeout_seconds"         = var.functions.timeout_seconds != null
     } },
     { met = local.enabled.dedup || var.features.delay, need = "dedup or delay, because fifo has fifo.max_delivery_attempts and a route has no limit", set = { "subscription.max_delivery_attempts" = var.subscription.max_delivery_attempts != null } },
+    { met = local.has_routes, need = "routes", set = { "features.route_relay" = !var.features.route_relay } },
     { met = local.uses_final, need = "dedup, delay, or fifo without topics.fifo", set = { "topics.final" = var.topics.final != null } },
     { met = var.features.fifo || (local.has_routes && var.features.route_relay), need = "fifo, or routes with features.route_relay", set = { "fifo.relay_topics" = length(var.fifo.relay_topics) > 0 } },
     { met = var.features.delay || length(local.retrying) > 0, need = "delay, routes or stored retries", set = { "queues.region" = var.queues.region != null } },
@@ -82,6 +83,7 @@ locals {
       "cache.network" = var.cache.network != null
       "cache.version" = var.cache.version != null
     } },
+    { met = local.creates_valkey, need = "a new Valkey instance", set = { "cache.connection_policy" = !var.cache.connection_policy } },
     { met = local.creates_valkey && var.cache.network != null, need = "a new Valkey instance in cache.network", set = { "cache.subnetwork" = var.cache.subnetwork != null } },
     { met = local.creates_valkey, need = "a new Valkey instance; the size of a new Redis instance is cache.memory_size_gb", set = { "cache.node_type" = var.cache.node_type != "STANDARD_SMALL" } },
 

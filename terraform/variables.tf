@@ -217,7 +217,7 @@ variable "subscription" {
     - `retain_acked_messages`: Also keeps acked messages for `retention_seconds`, for a replay after a bad deployment, or a seek after the database is restored.
     - `minimum_backoff_seconds`: Pub/Sub's shortest wait before a redelivery.
     - `maximum_backoff_seconds`: Pub/Sub's longest wait before a redelivery, up to 600. Below 600, both values also replace the functions' own back-off of one second to one hour.
-    - `max_delivery_attempts`: Pub/Sub dead-letters a message of dedup or delay after this many deliveries, by default 10. Stored retries use no deliveries, and get 25 attempts, or this many if that is more. The fifo subscription uses `fifo.max_delivery_attempts`, and a route's subscription has no limit.
+    - `max_delivery_attempts`: Pub/Sub dead-letters a message of dedup or delay after this many deliveries: by default 100 for dedup with a topic sink, and otherwise 10. Stored retries use no deliveries, and get 25 attempts, or this many if that is more. The fifo subscription uses `fifo.max_delivery_attempts`, and a route's subscription has no limit.
     - `dead_letter_retention_seconds`: How long the dead-letter subscriptions keep messages, from 10 minutes to 31 days.
   EOT
   type = object({

@@ -133,6 +133,11 @@ const mistakes = [
     messages: ['with a release function, name_prefix must have 1-14'],
   },
   {
+    what: 'delayed messages that fifo does not read',
+    variables: { features: { delay: true, dedup: false, fifo: true }, topics: { fifo: 'steps' } },
+    messages: ['but fifo reads topics.fifo, so the message would be lost'],
+  },
+  {
     what: 'inputs that lose or repeat messages',
     variables: {
       features: { fifo: true },
@@ -144,6 +149,7 @@ const mistakes = [
     messages: [
       'dedup and fifo both deliver projects/my-project-1/topics/ptk-final to the same sink',
       'a message at the head of its stream may become a dead letter',
+      'subscription.minimum_backoff_seconds is 0',
       'The sink of fifo may take 60000 ms, and its request ends after 60 s',
       "ptk-final: topics, sinks or another input names one of this module's own topics",
     ],
@@ -208,16 +214,18 @@ const ignored = [
   {
     beside: 'Redis',
     variables: {
-      features: { stored_retries: true },
+      features: { stored_retries: true, route_relay: false },
       dedup_backend: 'redis',
       cache: {
+        connection_policy: false,
         node_type: 'HIGHMEM_MEDIUM',
         replica_count: 1,
         vpc_connector: connector,
         connector_cidr: '10.7.0.0/28',
       },
     },
-    names: 'cache.node_type cache.replica_count cache.connector_cidr features.stored_retries',
+    names: `cache.node_type cache.replica_count cache.connector_cidr cache.connection_policy
+      features.stored_retries features.route_relay`,
   },
 ];
 
