@@ -4,7 +4,7 @@ terraform {
   required_providers {
     google = {
       source  = "hashicorp/google"
-      version = ">= 7.0.0, < 9.0.0"
+      version = ">= 7.33.0, < 9.0.0"
     }
   }
 }
