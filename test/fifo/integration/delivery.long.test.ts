@@ -121,9 +121,7 @@ describe('a message that is committed but not published', () => {
     await publishAll(world, [6]);
     await until(async () => expect([seqs(), await parked()]).toEqual([[1, 2, 3, 4], [6]]));
     await world.untilAcked();
-    expect(await sequencer({ publisher: down }).publish(draft('k5'))).toMatchObject({
-      sequence: 5,
-    });
+    expect(await sequencer().publish(draft('k5'))).toMatchObject({ sequence: 5 });
     await time.advance(handoffMs);
     expect(await relay()()).toMatchObject({ published: 1, failed: 0 });
     await until(() => expect(seqs()).toEqual(upTo(6)));

@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
@@ -23,7 +24,8 @@ function setUp() {
       return world.publisher.publish(topic, messages);
     },
   };
-  const sequencer: typeof world.sequencer = (more) => world.sequencer({ publisher, ...more });
+  const sequencer = (more: Parameters<typeof world.sequencer>[0] = {}) =>
+    createSequencer({ ...world.parts, publisher, ...more });
   return { ...world, sequencer, failing, tried, numbers: world.publisher.numbers };
 }
 

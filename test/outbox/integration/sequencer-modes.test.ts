@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing, upTo } from '../../support/setups/emulator-sequencing.ts';
@@ -9,7 +10,7 @@ const setUp = () => sequencing(databases, system);
 
 describe.concurrent('the mode of a sequencer', () => {
   test.each(['direct', 'Compact', '', 1])('is refused if it is %j', (mode) => {
-    const create = () => setUp().sequencer({ mode: mode as never });
+    const create = () => createSequencer({ ...setUp().parts, mode: mode as never });
     expect(create).toThrow(expect.objectContaining({ code: 'INVALID_SETTINGS' }));
     expect(create).toThrow(/createSequencer: mode is .*; it must be outbox or compact/);
   });

@@ -16,7 +16,6 @@ import { createDedup } from '../../../src/low-level/dedup.ts';
 import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createRelay } from '../../../src/low-level/relay.ts';
-import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { diagnoseStream } from '../../../src/operator/diagnosis/read-stream.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
@@ -30,6 +29,7 @@ import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
 import type { DedupParts } from '../../../src/shared/dedup/key-layer-parts.ts';
 import { createDelays, type Delays } from '../../../src/shared/delay/client.ts';
 import type { FifoParts } from '../../../src/shared/fifo/options.ts';
+import { createRuntimeSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../clients/targets.ts';
 import { newProjectId } from '../data/unique-names.ts';
@@ -99,7 +99,8 @@ export async function consoleWorlds(indexes = shippedIndexes) {
       projectId,
       firestore,
       publisher,
-      sequencer: () => createSequencer(parts),
+      /** It does not repeat a failed publish, whose reads would count towards a later test. */
+      sequencer: () => createRuntimeSequencer(parts),
       relay: () => createRelay({ ...parts, leases: asRelayLeases(store.relayLeases) }),
       /** Commits a message without a stream. */
       addToOutbox: (topic: string, key: string) =>

@@ -8,7 +8,6 @@ import type { FaultKind } from '../../../src/emulator/core/faults.ts';
 import type { Time } from '../../../src/emulator/core/time.ts';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createRelay } from '../../../src/low-level/relay.ts';
-import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { firestoreRecordStore } from '../../../src/shared/backends/firestore/records.ts';
 import { firestoreStreamStore } from '../../../src/shared/backends/firestore/streams.ts';
 import { hash } from '../../../src/shared/core/message.ts';
@@ -16,7 +15,7 @@ import type { System } from '../../../src/shared/core/ports.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
 import type { SequencedDraft } from '../../../src/shared/outbox/outbox.ts';
 import type { RelayParts } from '../../../src/shared/outbox/relay-turns.ts';
-import type { SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
+import { createRuntimeSequencer, type SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../databases/firestore-databases.ts';
 import { recordingPublisher } from '../fakes/recording-publisher.ts';
@@ -47,8 +46,10 @@ export function sequencing(databases: Databases<Time>, system: System) {
     client,
     publisher,
     streams,
+    parts,
+    /** It leaves a failed publish to the relay, as a publisher does that has ended. */
     sequencer: (more: Partial<SequencerParts<Transaction>> = {}) =>
-      createSequencer<Transaction>({ ...parts, ...more }),
+      createRuntimeSequencer<Transaction>({ ...parts, ...more }),
     outbox: (over: Firestore = db) => createOutbox({ streams: streams(over), system }),
     leases: firestoreRecordStore<RelayLease>(db, system.clock, 'ptk-relays'),
     relay: (more: Partial<RelayParts> = {}) =>
