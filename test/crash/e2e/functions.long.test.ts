@@ -1,11 +1,11 @@
 import { createServer, type Server } from 'node:http';
 import { PubSub } from '@google-cloud/pubsub';
 import { afterEach, beforeEach, describe, expect, test } from 'vitest';
-import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { firestoreFifoStore } from '../../../src/shared/backends/firestore/fifo.ts';
 import { firestoreStreamStore } from '../../../src/shared/backends/firestore/streams.ts';
 import { pubsubPublisher } from '../../../src/shared/backends/google/pubsub.ts';
 import { cursorKeyOf, freshCursor } from '../../../src/shared/fifo/cursor.ts';
+import { createRuntimeSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
 import { newProjectId } from '../../support/data/unique-names.ts';
@@ -72,7 +72,7 @@ afterEach(async () => {
 });
 
 const sequencer = (more = {}) =>
-  createSequencer({
+  createRuntimeSequencer({
     streams: firestoreStreamStore(db, system.clock),
     publisher: pubsubPublisher(pubsub),
     system,

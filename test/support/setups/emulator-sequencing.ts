@@ -15,7 +15,10 @@ import type { System } from '../../../src/shared/core/ports.ts';
 import type { RelayLease } from '../../../src/shared/outbox/decide.ts';
 import type { SequencedDraft } from '../../../src/shared/outbox/outbox.ts';
 import type { RelayParts } from '../../../src/shared/outbox/relay-turns.ts';
-import { createRuntimeSequencer, type SequencerParts } from '../../../src/shared/outbox/sequencer.ts';
+import {
+  createRuntimeSequencer,
+  type SequencerParts,
+} from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import type { Databases } from '../databases/firestore-databases.ts';
 import { recordingPublisher } from '../fakes/recording-publisher.ts';

@@ -1,10 +1,10 @@
 import { PubSub } from '@google-cloud/pubsub';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { system } from '../../../src/entry/index.ts';
-import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { cloudTasksScheduler } from '../../../src/shared/backends/google/tasks.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { attribute } from '../../../src/shared/core/message.ts';
+import { createRuntimeSequencer } from '../../../src/shared/outbox/sequencer.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { hangMs, until } from '../../support/time/until.ts';
 import { text } from '../provider/values.ts';
@@ -17,7 +17,7 @@ import { openStreams, type TrafficEnv } from './messages.ts';
 async function leaveToRelay(env: TrafficEnv, topics: readonly string[]): Promise<void> {
   const publisher = { publish: () => Promise.reject(new Error('the publisher dies')) };
   const { streams, close } = openStreams(env);
-  const sequencer = createSequencer({
+  const sequencer = createRuntimeSequencer({
     streams,
     publisher,
     system,
