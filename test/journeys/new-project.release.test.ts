@@ -19,7 +19,7 @@ const existing = [
       project: projectId,
       name: 'tracking',
       topic: `projects/${projectId}/topics/orders`,
-      enable_message_ordering: false,
+      enable_message_ordering: true,
     },
   },
 ];
