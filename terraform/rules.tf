@@ -111,7 +111,7 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = !var.features.delay || !var.features.fifo || var.features.dedup || var.topics.final != null || contains(concat(values(local.deployed)[*].topic, local.target_topics), local.topics.final)
+      condition     = !var.features.delay || !var.features.fifo || var.features.dedup || var.topics.final != null || anytrue([for topic in concat(values(local.deployed)[*].topic, local.target_topics) : topic == local.topics.final])
       error_message = "The delay function publishes a message without ptk-target to ${var.name_prefix}-final, but fifo reads topics.fifo, so the message would be lost. Set topics.final to that topic too. If you subscribe to ${var.name_prefix}-final yourself, add it to delay.target_topics to confirm that."
     }
 
