@@ -1,6 +1,5 @@
 import type { ConsumerConfig } from '../runtime/consume/layers.ts';
 import { type Delivered, toDelivered } from '../runtime/context/message.ts';
-import { pullOptions } from '../shared/backends/transports/pull.ts';
 import { invalid } from '../shared/core/errors.ts';
 import { tryParseJson } from '../shared/core/json.ts';
 import { checkValue, type Hints, is, type Shape } from '../shared/core/option-checks.ts';
@@ -82,7 +81,6 @@ export const adoptionHints: Hints = {
 type Given = AdoptionOptions & {
   readonly transaction?: boolean | undefined;
   readonly fifo?: { readonly commitEvery?: number } | undefined;
-  readonly pull?: { readonly maxExtensionMs?: number } | undefined;
 };
 
 /**
@@ -97,7 +95,6 @@ export function checkAdoption({
   shadow,
   rate,
   fifo,
-  pull,
 }: Given): void {
   if (transaction && onOutage === 'open')
     throw invalid(
@@ -119,12 +116,6 @@ export function checkAdoption({
   if (transaction && (fifo?.commitEvery ?? 1) > most)
     throw invalid(
       `subscribe: fifo.commitEvery must be from 1 to ${most} at this rate.perSecond, or a transaction would wait for the rate`,
-    );
-  // The flow-control window holds at least two messages.
-  const leastMs = Math.ceil(3_000 / rate.perSecond);
-  if ((pull?.maxExtensionMs ?? pullOptions.maxExtensionMs.default) < leastMs)
-    throw invalid(
-      `subscribe: pull.maxExtensionMs must be at least ${leastMs} at this rate.perSecond, or deliveries expire while they wait`,
     );
 }
 

@@ -3,7 +3,7 @@ import { pullOptions } from '../../shared/backends/transports/pull.ts';
 import { messageOfEvent } from '../../shared/backends/transports/push.ts';
 import { createPushSlots } from '../../shared/backends/transports/push-slots.ts';
 import { answerProbeAt } from '../../shared/backends/transports/route-probes.ts';
-import { errorCodeOf, ToolkitError, textOf } from '../../shared/core/errors.ts';
+import { errorCodeOf, invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName, type Message } from '../../shared/core/message.ts';
@@ -81,6 +81,9 @@ const notStored: HttpReply = {
 /** Cloud Tasks answers 429 and 503 by slowing the whole queue, which delayed messages share. */
 const wakeLater: HttpReply = { status: 409, text: 'the receiver is paused or closing' };
 
+/** The longest ack deadline. That of a push cannot be extended. */
+const longestPushMs = 600_000;
+
 /**
  * Handles the pushed messages of a subscription. All work happens within requests, and later work
  * is scheduled as a separate request.
@@ -91,7 +94,11 @@ export async function receive<Transaction>(
   config: ReceiverConfig,
   parts: ReceiverParts<Transaction>,
 ): Promise<RunningReceiver> {
-  const { name, topic, endpoint, batch } = config;
+  const { name, topic, endpoint, batch, timeoutMs = 0 } = config;
+  if (timeoutMs > longestPushMs && context.config.platform.cpu !== 'always')
+    throw invalid(
+      `receive: timeoutMs is ${timeoutMs}, but Pub/Sub waits at most ${longestPushMs} ms for a push. Lower it, use subscribe, or pass cpu: 'always' to connect if the process keeps its CPU after a request`,
+    );
   const controls = createControls(context, config);
   const {
     concurrency = pullOptions.concurrency.default,

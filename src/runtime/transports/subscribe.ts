@@ -74,6 +74,7 @@ export async function subscribe<Transaction>(
   const pullRules: PullRules = {
     ordering: described.known?.facts.ordering ?? 'unknown',
     pace: batch ? undefined : controls.pace,
+    extendsEndlessly: true,
     ackDelayMs,
     handsOver: (message) => consuming.handsOver(message) || consuming.mustAvoidNack(message),
     mayStore: (message) => consuming.mayStore(message),

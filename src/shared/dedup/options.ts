@@ -26,7 +26,7 @@ export const dedupOptions = {
       'The number of failed attempts after which a message is dead-lettered. With 0, a function allows 25 attempts, and a low-level layer any number. The variable also limits streams, unless `FIFO_MAX_ATTEMPTS` does.',
   },
   maxRunMs: {
-    // A pull can extend a delivery for a day. With a limit of an hour, a handler that outlives its
+    // Also the default of `timeoutMs`. With a limit of an hour, a handler that outlives its
     // delivery could run twice concurrently.
     default: 86_400_000,
     min: 1_000,

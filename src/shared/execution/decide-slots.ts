@@ -74,16 +74,6 @@ export function decideNextQueue(load: SlotLoad, mayBegin: boolean): SlotQueue | 
 export const crowdsOutOthers = (ofStream: number, waiting: number): boolean =>
   ofStream > 0 && ofStream >= waiting / 4;
 
-/** An amount of unacked deliveries. */
-export interface Unacked {
-  readonly messages: number;
-  readonly bytes: number;
-}
-
-/** Deliveries that wait without a slot may use three quarters of the flow control, so that other messages can arrive. */
-export const fitsWaitingShare = (waiting: Unacked, flowControl: Unacked): boolean =>
-  waiting.messages <= flowControl.messages * 0.75 && waiting.bytes <= flowControl.bytes * 0.75;
-
 /**
  * Pub/Sub charges an attempt to each delivery of a worker that dies. A delivery that has been charged
  * is therefore stored once it has waited this long for a slot, a connection or a batch.

@@ -52,41 +52,56 @@ export const orderingReportedByStream = (subscription: object): boolean | undefi
   Reflect.get(subscription, '_subscriber')?.subscriptionProperties?.messageOrderingEnabled ??
   undefined;
 
+/** The client's place for one gRPC stream, which is empty between two of them. */
+type Tracker = { readonly stream?: Duplex; readonly receivedStatus?: boolean };
+
+function trackersOf(subscription: object): readonly Tracker[] {
+  const trackers: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
+  return Array.isArray(trackers) ? trackers : [];
+}
+
+/** Identifies the first stream of a subscription, which the client may replace without an event. */
+export const grpcStreamOf = (subscription: object): object | undefined =>
+  trackersOf(subscription)[0]?.stream;
+
 /**
  * Whether the client waits to open a new stream after the last one has ended. It reports each end,
  * but never that it is connected again.
  */
 export function isBetweenStreams(subscription: object): boolean {
-  const streams: unknown = Reflect.get(subscription, '_subscriber')?._stream?._streams;
-  return Array.isArray(streams) && streams.every(({ stream }) => !stream);
+  const trackers = trackersOf(subscription);
+  return trackers.length > 0 && trackers.every(({ stream }) => !stream);
 }
 
 /**
  * Half-closes the streams of a subscription, so that Pub/Sub ends them after the messages in
  * transit. The public `close` cancels the streams, and those messages then wait for their ack
  * deadline. The client does not notice the end, so the caller must close the subscription.
- * @returns resolves once those messages are emitted; `undefined` if no stream is open
+ * @returns resolves once those messages are emitted; `undefined` if there can be none
  */
 export function halfCloseStreams(subscription: object, clock: Clock): Promise<unknown> | undefined {
   const subscriber = Reflect.get(subscription, '_subscriber');
-  const trackers: unknown = subscriber?._stream?._streams;
-  const streams: Duplex[] = Array.isArray(trackers)
-    ? trackers.flatMap(({ stream }) => stream ?? [])
-    : [];
-  if (streams.length === 0) return undefined;
-  return Promise.all(streams.map(halfClose)).then(async () => {
-    if (!subscriber.isExactlyOnceDelivery) return;
-    // The client then emits a message only after Pub/Sub has confirmed its first extension.
+  const ends = trackersOf(subscription).flatMap(({ stream, receivedStatus }) =>
+    stream ? halfClose(stream, receivedStatus) : [],
+  );
+  if (!subscriber?.isExactlyOnceDelivery) return ends.length > 0 ? Promise.all(ends) : undefined;
+  return Promise.all(ends).then(async () => {
+    const ended = grpcStreamOf(subscription);
+    // The client emits a message only after Pub/Sub has confirmed its first extension.
     await subscriber._waitForFlush?.();
     await new Promise<void>((resolve) => clock.after(0, resolve));
+    const reopened = grpcStreamOf(subscription);
+    if (reopened && reopened !== ended) await halfCloseStreams(subscription, clock);
   });
 }
 
-function halfClose(stream: Duplex): Promise<void> {
+/** @param hasEnded Pub/Sub has ended the stream, but a paused client has not read up to the end */
+async function halfClose(stream: Duplex, hasEnded = false): Promise<void> {
   // The client pauses a stream at its flow control limit. Each read emits a buffered response.
   const readAll = () => {
     while (stream.read() !== null);
   };
+  if (hasEnded) return readAll();
   stream.on('readable', readAll);
   // The client would report the end as an error or reopen the stream, and write keepalives to it.
   stream
@@ -95,7 +110,8 @@ function halfClose(stream: Duplex): Promise<void> {
     .on('error', () => {});
   stream.write = () => true;
   stream.end();
-  return new Promise((resolve) => stream.once('status', resolve)).then(readAll);
+  await new Promise((resolve) => stream.once('status', resolve));
+  readAll();
 }
 
 /**

@@ -55,6 +55,7 @@ export type DeliveryParts = {
   slotSharingOf(slot: Slot, message: Message): SlotSharing;
   readonly subscription: { readonly name: string };
   readonly clock: Clock;
+  /** May be infinite. */
   readonly maxExtensionMs: number;
   /** How many deliveries are handled at once. */
   readonly concurrency: number;
@@ -94,12 +95,15 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   // time is monotonic.
   const keptBackMs = Math.max(clock.nowMs() - received.received, 0);
   const receivedAtMs = clock.monotonicMs() - keptBackMs;
-  const cancelTimer = clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
-    lose(
-      'time',
-      `the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`,
-    ),
-  );
+  const cancelTimer =
+    maxExtensionMs < Number.POSITIVE_INFINITY
+      ? clock.after(Math.max(maxExtensionMs - keptBackMs, 0), () =>
+          lose(
+            'time',
+            `the ack deadline is no longer extended: ${maxExtensionMs} ms have passed since receipt`,
+          ),
+        )
+      : undefined;
   onExtensionRefused(received, (cause) =>
     lose('refused', `Pub/Sub refused to extend the delivery: ${textOf(cause)}`, { cause }),
   );
@@ -107,7 +111,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
   const settle = (isAcked: boolean) => {
     if (delivery.isSettled) return;
     delivery.isSettled = true;
-    cancelTimer();
+    cancelTimer?.();
     if (isAcked) void sendAck().catch((error: unknown) => parts.onAckFailed(delivery, error));
     else received.nack();
     parts.onSettled(delivery, isAcked);
@@ -166,6 +170,9 @@ function messageOf(received: PubsubMessage, subscription: string): Message {
 /** Time for the client to send its last batch: the ack delay plus the request. */
 const flushMs = 2_000;
 
+/** The client waits with one timer, and timers are limited to 24 days. */
+export const longestDrainMs = 24 * 86_400_000;
+
 /** How long a half-closed stream may take to end before it is cancelled. */
 const halfCloseMs = 1_000;
 
@@ -212,9 +219,21 @@ export function closeClient(
   };
 }
 
+/** The options of a client that extends each delivery until it is settled. */
+export const endlessExtension = { maxExtensionTime: clientDuration(Number.POSITIVE_INFINITY) };
+
+/**
+ * For a closing client whose deliveries are all settled. It may still have messages that it never
+ * emitted, and would keep those from other workers.
+ */
+export function stopExtending(subscription: PulledSubscription): void {
+  subscription.setOptions({ maxExtensionTime: clientDuration(0) });
+}
+
 type ClientDuration = {
   readonly milliseconds: number;
   total(): number;
+  totalOf(unit: 'minute'): number;
   subtract(other: { readonly milliseconds: number }): ClientDuration;
 };
 
@@ -226,6 +245,7 @@ function clientDuration(milliseconds: number): ClientDuration {
   return {
     milliseconds,
     total: () => milliseconds,
+    totalOf: () => milliseconds / 60_000,
     subtract: (other) => clientDuration(milliseconds - other.milliseconds),
   };
 }

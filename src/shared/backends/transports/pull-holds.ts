@@ -1,19 +1,17 @@
 import { nackUntilStoreReturns, otherLeaseOf, type Verdict } from '../../core/delivery.ts';
-import { sizeOf } from '../../core/message-limits.ts';
+import type { Message } from '../../core/message.ts';
 import type { System } from '../../core/ports.ts';
 import { jittered } from '../../core/time.ts';
 import { isStoredDuring, leaseCheckInMs } from '../../execution/decide-lease-wait.ts';
-import { chargedWaitMs, fitsWaitingShare, type Unacked } from '../../execution/decide-slots.ts';
+import { chargedWaitMs } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
+import type { Held } from './pull-held.ts';
 import { noLimit } from './pull-queue.ts';
 
 /** The deliveries that a pull keeps for a while after a nack verdict. They use no concurrency slot. */
 export interface PullHolds {
   /** Nacks a delivery, now or after a delay, or lets it run again once a lease or outage may have ended. */
   add(delivery: PulledDelivery, verdict: Extract<Verdict, { kind: 'nack' }>): void;
-  size(): number;
-  /** The deliveries that will run again. */
-  kept(): Unacked;
   /** Ends every hold now. */
   release(): void;
 }
@@ -28,8 +26,8 @@ interface HoldParts {
   readonly system: System;
   /** Whether a delivery may wait for the lease of another run, or for the database. */
   readonly waitsInMemory: boolean;
-  /** The client's limits for unacked deliveries. */
-  readonly outstanding: Unacked;
+  readonly held: Held;
+  mayStore(message: Message): boolean;
   nack(delivery: PulledDelivery): void;
   /** @param limitMs see `PullQueue.add` */
   runAgain(delivery: PulledDelivery, limitMs: number): void;
@@ -45,11 +43,10 @@ const longestNackDelayMs = 1_000;
 const outageCheckMs = 30_000;
 
 export function createPullHolds(parts: HoldParts): PullHolds {
-  const { system, waitsInMemory, outstanding } = parts;
+  const { system, waitsInMemory, held } = parts;
   const { clock } = system;
   const holds = new Set<() => void>();
   const leaseWaits = new WeakMap<PulledDelivery, LeaseWait>();
-  const kept = { messages: 0, bytes: 0 };
 
   const hold = (forMs: number, then: () => void) => {
     const end = () => {
@@ -63,27 +60,21 @@ export function createPullHolds(parts: HoldParts): PullHolds {
   };
 
   const runAgainAfter = (delivery: PulledDelivery, waitMs: number, limitMs: number): true => {
-    const bytes = sizeOf(delivery.message);
-    const count = (change: 1 | -1) => {
-      kept.messages += change;
-      kept.bytes += change * bytes;
-    };
-    count(1);
-    hold(waitMs, () => {
-      count(-1);
-      parts.runAgain(delivery, limitMs);
-    });
+    held.setAside(delivery, 'waiting');
+    hold(waitMs, () => parts.runAgain(delivery, limitMs));
     return true;
   };
 
   /** @returns false if the delivery must be nacked */
   const keep = (delivery: PulledDelivery, verdict: Verdict): boolean => {
-    const hasRoom = fitsWaitingShare({ ...kept, messages: kept.messages + 1 }, outstanding);
-    if (!waitsInMemory || !hasRoom || !delivery.isExtended) return false;
+    if (!waitsInMemory || !delivery.isExtended) return false;
     if (verdict === nackUntilStoreReturns)
       return runAgainAfter(delivery, jittered(system, outageCheckMs), noLimit);
     const lease = otherLeaseOf(verdict);
-    if (!lease) return false;
+    const { message } = delivery;
+    // Repeated nacks would let a dead-letter policy take a message that cannot be stored.
+    const mustStay = message.deliveryAttempt !== undefined && !parts.mayStore(message);
+    if (!lease || !(mustStay || held.hasRoom(delivery))) return false;
     const wait = leaseWaits.get(delivery) ?? {
       sinceMs: clock.monotonicMs(),
       limitMs: chargedWaitMs,
@@ -103,10 +94,9 @@ export function createPullHolds(parts: HoldParts): PullHolds {
       const { retryAfterMs = 0 } = verdict;
       if (retryAfterMs <= 0) return parts.nack(delivery);
       const delayMs = jittered(system, Math.min(retryAfterMs, longestNackDelayMs));
+      held.setAside(delivery, 'briefly');
       hold(delayMs, () => parts.nack(delivery));
     },
-    size: () => holds.size,
-    kept: () => kept,
     release() {
       for (const end of holds) end();
     },

@@ -44,11 +44,9 @@ const idsOf = (deliveries: readonly PulledDelivery[]): string[] =>
 export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) => void) {
   const queues = new Map<string, PulledDelivery[]>();
   const failed = new Map<string, Failed>();
-  const waiting = { size: 0 };
   let isClosed = false;
 
   const nackAll = (deliveries: readonly PulledDelivery[]) => {
-    waiting.size -= deliveries.length;
     for (const delivery of deliveries) delivery.nack();
   };
   /**
@@ -107,10 +105,8 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const key = queueKeyOf(delivery.message);
       // Protection: a message waits for the one before it in its ordering key.
       const behind = lateListOf(key, delivery.message.messageId) ?? queues.get(key);
-      if (behind) {
-        behind.push(delivery);
-        waiting.size += 1;
-      } else {
+      if (behind) behind.push(delivery);
+      else {
         if (key !== '') queues.set(key, [delivery]);
         admit(delivery);
       }
@@ -124,7 +120,6 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
       const [next] = queue;
       // Protection: no message overtakes a nacked one of its ordering key.
       if (isAcked && next && !next.isSettled) {
-        waiting.size -= 1;
         admit(next);
         return;
       }
@@ -139,8 +134,6 @@ export function createKeyQueues(clock: Clock, admit: (delivery: PulledDelivery) 
     },
     /** The message that waits directly behind the head of a queue. */
     followerOf: (head: Message): Message | undefined => queues.get(queueKeyOf(head))?.[1]?.message,
-    /** How many deliveries wait behind another message. */
-    waiting,
     /** Ends the timers. Each queue ends with its head. */
     close(): void {
       isClosed = true;

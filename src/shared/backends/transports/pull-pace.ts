@@ -21,13 +21,6 @@ export type Pace = {
 const leadMs = 1_000;
 
 /**
- * The initial window of a rate-limited pull: about a second of messages, and few enough that none
- * outwaits its ack extension.
- */
-export const pacedWindowOf = (perSecond: number, maxExtensionMs: number): number =>
-  Math.ceil((perSecond * Math.min(leadMs, maxExtensionMs / 4)) / 1_000) + 1;
-
-/**
  * Decides when a pull with a rate may begin more work.
  * @param wake called when the answer may have changed
  */
@@ -38,6 +31,7 @@ export function createPullGate(pace: Pace, clock: Clock, wake: () => void) {
   pace.onStart(wake);
   return {
     ahead,
+    running: pace.running,
     /** @param taken the number of slots in use */
     admits: (taken: number): boolean => taken - pace.running() < ahead && pace.waitMs() <= leadMs,
     /** Whether a handler could start now, and none is about to. */

@@ -1,0 +1,77 @@
+import { sizeOf } from '../../core/message-limits.ts';
+import { fitsWaitingShare, type Unacked } from '../../execution/decide-window.ts';
+import type { PulledDelivery } from './pull-client.ts';
+
+/**
+ * How a delivery stays without a slot. `waiting`: for its turn in a stream or ordering key, for a
+ * lease or for the database. `briefly`: for a few seconds at most, so it needs no room.
+ */
+type Aside = 'waiting' | 'briefly';
+
+/** The one count of the deliveries that a pull holds, from their receipt until their ack or nack. */
+export interface Held {
+  readonly all: Unacked;
+  /** How many of them are set aside. */
+  withoutSlot(): number;
+  /** @param onChange called with its size now, and with the negative size when it is removed */
+  add(delivery: PulledDelivery, onChange: (change: Unacked) => void): void;
+  remove(delivery: PulledDelivery): void;
+  /** @param aside `undefined` if the delivery has a slot again, or queues for one */
+  setAside(delivery: PulledDelivery, aside: Aside | undefined): void;
+  /** Whether the delivery may wait, and still leave room for other messages to arrive. */
+  hasRoom(delivery: PulledDelivery): boolean;
+}
+
+interface Entry {
+  readonly bytes: number;
+  readonly onChange: (change: Unacked) => void;
+  aside?: Aside | undefined;
+}
+
+export function addTo(sum: { messages: number; bytes: number }, change: Unacked): void {
+  sum.messages += change.messages;
+  sum.bytes += change.bytes;
+}
+
+/** @param most what the pull may hold */
+export function createHeld(most: Unacked): Held {
+  const entries = new Map<PulledDelivery, Entry>();
+  const all = { messages: 0, bytes: 0 };
+  const sums = { waiting: { ...all }, briefly: { ...all } };
+
+  const count = ({ bytes, onChange }: Entry, messages: 1 | -1) => {
+    const change = { messages, bytes: messages * bytes };
+    addTo(all, change);
+    onChange(change);
+  };
+  const setAside: Held['setAside'] = (delivery, aside) => {
+    const entry = entries.get(delivery);
+    if (!entry) return;
+    if (entry.aside) addTo(sums[entry.aside], { messages: -1, bytes: -entry.bytes });
+    if (aside) addTo(sums[aside], { messages: 1, bytes: entry.bytes });
+    entry.aside = aside;
+  };
+
+  return {
+    all,
+    withoutSlot: () => sums.waiting.messages + sums.briefly.messages,
+    add(delivery, onChange) {
+      const entry = { bytes: sizeOf(delivery.message), onChange, aside: undefined };
+      entries.set(delivery, entry);
+      count(entry, 1);
+    },
+    remove(delivery) {
+      setAside(delivery, undefined);
+      const entry = entries.get(delivery);
+      entries.delete(delivery);
+      if (entry) count(entry, -1);
+    },
+    setAside,
+    hasRoom(delivery) {
+      const entry = entries.get(delivery);
+      const wanted = { ...sums.waiting };
+      if (entry && entry.aside !== 'waiting') addTo(wanted, { messages: 1, bytes: entry.bytes });
+      return fitsWaitingShare(wanted, most);
+    },
+  };
+}
