@@ -46,10 +46,12 @@ export type AdoptionOptions = {
   /** Determines whether a crashed attempt had its side effect. Requires `effects: 'external'`. */
   readonly reconcile?: Reconcile | undefined;
   /**
-   * Limits how many handler calls this process starts per second: 0.01 to 10,000.
+   * Limits how many handler calls this process starts per second: 0.01 to 10,000. With
+   * `shared: true`, the limit applies to all workers of the subscription together, and needs a
+   * database.
    * @default no limit
    */
-  readonly rate?: { readonly perSecond: number } | undefined;
+  readonly rate?: { readonly perSecond: number; readonly shared?: boolean | undefined } | undefined;
 };
 
 const ruleOfMessage = is.rule(
@@ -69,7 +71,10 @@ export const adoptionShape: Shape<AdoptionOptions> = {
   onOutage: is.oneOf('closed', 'open'),
   effects: is.oneOf('internal', 'external'),
   reconcile: is.function,
-  rate: { ...is.object({ perSecond }), must: `{ perSecond }, with ${perSecond.must}` },
+  rate: {
+    ...is.object({ perSecond, shared: is.boolean }),
+    must: `{ perSecond }, with ${perSecond.must}`,
+  },
 };
 
 export const adoptionHints: Hints = {

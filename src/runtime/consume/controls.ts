@@ -3,6 +3,7 @@ import { shortName } from '../../shared/core/names.ts';
 import { waitAtMost } from '../../shared/core/time.ts';
 import { createAdmission } from '../../shared/execution/admission.ts';
 import { type AsyncScope, captureScope } from '../../shared/execution/executor.ts';
+import type { SharedRate } from '../../shared/execution/shared-rate.ts';
 import type { Batches } from '../../shared/fifo/batch/batches.ts';
 import { createWorkerActivity } from '../../shared/registry/activity.ts';
 import type { RuntimeContext } from '../context/context.ts';
@@ -43,9 +44,10 @@ type Transport = Pick<SharedPull, 'pause' | 'resume' | 'fault'>;
 export function createControls(
   context: Pick<RuntimeContext, 'system' | 'log' | 'isolation' | 'directives'>,
   { name, consumer, perSecond, scope = captureScope() }: Subject,
+  sharedRate?: SharedRate,
 ) {
   const { system, log, isolation, directives } = context;
-  const admission = createAdmission(system.clock, perSecond, isolation);
+  const admission = createAdmission(system.clock, perSecond, isolation, sharedRate);
   const { rate, calls } = admission;
   const subscription = shortName(name);
   const batches = new Set<Batches>();

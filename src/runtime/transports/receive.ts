@@ -24,6 +24,7 @@ import { needsWakeTimers, startWakeTimers } from '../background/wake-timers.ts';
 import { createWakeUps } from '../background/wake-ups.ts';
 import { createControls } from '../consume/controls.ts';
 import { decideFunctionFit } from '../consume/decide-function-fit.ts';
+import { sharedRateOf } from '../consume/shared-rate.ts';
 import type {
   RunningSubscription,
   SubscriptionConfig,
@@ -99,7 +100,7 @@ export async function receive<Transaction>(
     throw invalid(
       `receive: timeoutMs is ${timeoutMs}, but Pub/Sub waits at most ${longestPushMs} ms for a push. Lower it, use subscribe, or pass cpu: 'always' to connect if the process keeps its CPU after a request`,
     );
-  const controls = createControls(context, config);
+  const controls = createControls(context, config, sharedRateOf(context, config));
   const {
     concurrency = pullOptions.concurrency.default,
     closeTimeoutMs = pullOptions.closeTimeoutMs.default,

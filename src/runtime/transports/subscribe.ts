@@ -10,6 +10,7 @@ import { startSubscriptionSources } from '../background/subscription-sources.ts'
 import { createControls, noControls } from '../consume/controls.ts';
 import { openSubscriptionConsumer } from '../consume/open-consumer.ts';
 import { alarmOf } from '../consume/retries.ts';
+import { sharedRateOf } from '../consume/shared-rate.ts';
 import type {
   RunningSubscription,
   SubscriptionConfig,
@@ -34,7 +35,7 @@ export async function subscribe<Transaction>(
   parts: SubscriptionConsumerParts<Transaction>,
 ): Promise<RunningSubscription> {
   const { name, topic, pull: options, batch } = config;
-  const controls = createControls(context, config);
+  const controls = createControls(context, config, sharedRateOf(context, config));
   const { broker, resources, log, meter } = context;
   const { closing } = parts;
   const found = await resources.subscription(name, topic, () => storeTimeOf(context));

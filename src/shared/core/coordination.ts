@@ -31,6 +31,8 @@ export const coordinationIds = {
   roster: 'ptk-roster',
   /** The leases of a consumer's busy workers: `workerLeasesOf`. */
   workerLeases: (consumer: string) => `ptk-workers~${hash(consumer)}`,
+  /** The starts that the workers of a subscription have reserved: `rateRecordOf`. */
+  rate: (subscription: string) => `ptk-rate~${hash(subscription)}`,
   /** The pauses, replays and other orders of operators: `directivesRecord`. */
   directives: 'ptk-directives',
   /** Which messages an operator has erased or discarded: `readMark` and `writeMark`. */

@@ -21,6 +21,7 @@ import {
 import type { Hold, Outcome, Phase, Phased } from './job.ts';
 import { createRate } from './rate.ts';
 import type { Semaphore } from './semaphore.ts';
+import type { SharedRate } from './shared-rate.ts';
 import { createSuspectTurns, type SuspectTurn } from './suspects.ts';
 import { createTurns, type Turn } from './turns.ts';
 
@@ -31,6 +32,8 @@ import { createTurns, type Turn } from './turns.ts';
 const exclusiveMs = 10_000;
 /** A claim that has not asked for its connection by then was probably a duplicate. */
 const reservationMs = 1_000;
+/** With a shared rate, a transaction or a recorded start may begin this long before its call. */
+const sharedLeadMs = 250;
 
 type IsolatedRun = {
   readonly waiters: Set<() => void>;
@@ -85,13 +88,20 @@ export type Admission = ReturnType<typeof createAdmission>;
  * Decides when the handler of one consumer may start: pause and close, the isolation of suspects,
  * database connections, contention and the rate limit.
  */
-export function createAdmission(clock: Clock, perSecond?: number, isolation = createIsolation()) {
-  const rate = perSecond === undefined ? undefined : createRate(clock, perSecond);
+export function createAdmission(
+  clock: Clock,
+  perSecond?: number,
+  isolation = createIsolation(),
+  shared?: SharedRate,
+) {
+  const rate = perSecond === undefined ? undefined : createRate(clock, perSecond, shared);
   /**
    * Spaces the writes that record a start, so that their handlers do not wait for the rate
-   * afterwards.
+   * afterwards. With a shared rate it also spaces transactions, which would otherwise stay open
+   * during the turns of other workers.
    */
-  const recordingRate = perSecond === undefined ? undefined : createRate(clock, perSecond);
+  const recordingRate =
+    perSecond === undefined ? undefined : createRate(clock, perSecond, shared, sharedLeadMs);
   const refusals = new Set<() => void>();
   const closeListeners: (() => void)[] = [];
   /** For each permit in use, what `close` does if the handler does not stop. */
@@ -243,8 +253,8 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
     const toRecord = holds.filter((hold) =>
       mustRecordStart(hold, { isIsolated, isSuspect, isSingle }),
     );
-    if (recordingRate && toRecord.length > 0 && !(await waitIn(recordingRate.acquire)))
-      return notStarted;
+    const isSpaced = toRecord.length > 0 || (shared && (pool || takesTurns));
+    if (recordingRate && isSpaced && !(await waitIn(recordingRate.acquire))) return notStarted;
     if (pool) {
       if (!isQueued) reservedAtMs.shift();
       if (!(await waitIn((grant) => pool.acquire(refusals, grant)))) return notStarted;
@@ -349,7 +359,7 @@ export function createAdmission(clock: Clock, perSecond?: number, isolation = cr
         else if (permit.abandon) recordInterruption(holds);
       });
       if (!hasSuspect(holds)) isolation.exclusive?.giveWay?.();
-      if (!pool && holds.every((hold) => !mayWait(hold) && !hold.lease.isLost())) {
+      if (!pool && !shared && holds.every((hold) => !mayWait(hold) && !hold.lease.isLost())) {
         releases.push(occupy());
         if (takesTurns) permit.turn = turns().enter();
         return permit;

@@ -6,6 +6,8 @@ import type { Clock } from '../../core/ports.ts';
  */
 export type Pace = {
   readonly perSecond: number;
+  /** The maximum number of slots in use outside a handler. */
+  ahead(): number;
   /** How many handlers are running. */
   running(): number;
   /** How long one more handler would have to wait for its start. */
@@ -25,15 +27,12 @@ const leadMs = 1_000;
  * @param wake called when the answer may have changed
  */
 export function createPullGate(pace: Pace, clock: Clock, wake: () => void) {
-  /** The maximum number of slots in use outside a handler. */
-  const ahead = pace.perSecond < 1 ? 1 : Math.ceil(pace.perSecond) + 1;
   let cancel: (() => void) | undefined;
   pace.onStart(wake);
   return {
-    ahead,
-    running: pace.running,
     /** @param taken the number of slots in use */
-    admits: (taken: number): boolean => taken - pace.running() < ahead && pace.waitMs() <= leadMs,
+    admits: (taken: number): boolean =>
+      taken - pace.running() < pace.ahead() && pace.waitMs() <= leadMs,
     /** Whether a handler could start now, and none is about to. */
     isUnused: (taken: number): boolean => taken <= pace.running() && pace.waitMs() <= 0,
     /** Schedules a wake-up for when the rate next allows work, or cancels it. */
