@@ -55,6 +55,8 @@ export type Backlog = Consumers & {
   messages(part?: Part<string>): readonly BacklogMessage[];
   size(): number;
   flow(): Flow;
+  /** Whether the ack deadline of any delivery is still running. */
+  hasLeases(): boolean;
   /**
    * Ends all back-offs and injected delays, and expires the leases that no consumer will answer.
    * @returns whether there were any
@@ -283,6 +285,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
       );
       return { hasReady: queue.hasReady(), unanswered: open.length, newestId };
     },
+    hasLeases: () => leases.all().length > 0,
     expedite() {
       const abandoned = leases.all().filter(isAbandoned);
       // Expiring a delivery also ends the later deliveries of its ordering key, so skip those.

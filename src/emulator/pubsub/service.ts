@@ -11,6 +11,7 @@ import {
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import type { Part } from '../core/paging.ts';
+import { isManual } from '../core/time.ts';
 import { createRest } from '../rest/rest.ts';
 import { createAdminQuota } from './admin-quota.ts';
 import type { BacklogMessage, Flow } from './backlog.ts';
@@ -36,7 +37,8 @@ export type SubscriptionPulls = {
   /** Streams, and pulls that wait for messages. */
   readonly openPulls: number;
   /**
-   * How long no pull has been open, in real time even under manual time; 0 while a pull is open.
+   * How long no pull has been open, in real time even under manual time; 0 while a pull is open,
+   * or in real time while a delivery is outstanding.
    */
   readonly unpulledMs: number;
 };
@@ -186,7 +188,8 @@ export function createPubsubEmulator(
         isPush: Boolean(settings().pushConfig?.pushEndpoint),
         backlog: backlog.size(),
         openPulls: calls.size,
-        unpulledMs: calls.emptyMs(),
+        // A full worker has no stream, and only extends its deliveries.
+        unpulledMs: !isManual(parts.time) && backlog.hasLeases() ? 0 : calls.emptyMs(),
       })),
     openStreams: () =>
       [...subscriptions].flatMap(([name, { calls }]) =>

@@ -41,7 +41,7 @@ export type Health = {
   readonly subscriptions: SubscriptionHealth[];
 };
 
-/** `slowMs`: the lease. `hungMs`: how long a delivery can be kept. */
+/** `slowMs`: the lease. `hungMs`: the time limit of a call. */
 export type HealthLimits = {
   readonly slots: number;
   readonly slowMs: number;

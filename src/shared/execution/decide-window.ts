@@ -1,3 +1,5 @@
+import { maxMessageBytes } from '../core/message-limits.ts';
+
 // How many messages a pull takes, and on which streams (`docs/internals/delivery.md`).
 
 /** An amount of unacked deliveries. */
@@ -75,6 +77,13 @@ export function decideWindow(facts: WindowFacts): 'grow' | 'keep' | 'shrink' {
   if (needed >= size) return 'grow';
   return needed < smaller ? 'shrink' : 'keep';
 }
+
+/**
+ * Whether Pub/Sub has stopped counting much of what a stream holds, as after expired ack deadlines.
+ * A little more than the limits is normal, because it sends whole batches.
+ */
+export const isOverfull = (held: Unacked, limits: Unacked): boolean =>
+  held.messages > limits.messages * 1.5 || held.bytes > limits.bytes * 1.5 + maxMessageBytes;
 
 /** A stream that can still bring messages. */
 export interface LiveStream {

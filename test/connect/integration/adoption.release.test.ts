@@ -258,10 +258,6 @@ test('bad values and combinations are refused by name', async () => {
       (perSecond): [object, string] => [{ rate: { perSecond } }, 'a number from 0.01 to 10000'],
     ),
     [
-      { rate: { perSecond: 1 }, pull: { maxExtensionMs: 1_000 } },
-      'pull.maxExtensionMs must be at least',
-    ],
-    [
       { rate: { perSecond: 5 }, transaction: true, fifo: { commitEvery: 6 } },
       'fifo.commitEvery must be from 1 to 5',
     ],

@@ -16,7 +16,6 @@ describe.each([undefined, 'order'])('stream: %s', (stream) => {
   const message = { key: 'a', text: 'a', stream };
 
   test.each([
-    ['the end of ack extension', { pull: { maxExtensionMs: 5_000 } }, 0],
     ['timeoutMs', { timeoutMs: 5_000 }, 0],
     ['a lease that expires in an outage', {}, 61_000],
   ])('external effects are reconciled after an abort by %s', async (_, options, outageMs) => {

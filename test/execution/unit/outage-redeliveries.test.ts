@@ -99,18 +99,15 @@ describe('a pulled message that needs the database', () => {
     expect([nacksOf('a'), handled]).toEqual([0, []]);
   });
 
-  test.each([
-    [3, false],
-    [8, true],
-  ])('keeps a quarter of the flow control free: of %i, some are nacked: %s', async (count, are) => {
+  test('keeps its last delivery even if the flow control is full', async () => {
     const { service, start, nacksOf } = outage({ maxMessages: 4 });
     (await start(() => {}, {})).isStoreDown = true;
     await service.deliver(
       'orders',
-      keys.slice(0, count).map((key) => messageOf(key)),
+      keys.map((key) => messageOf(key)),
     );
     await service.advance(600_000);
-    expect(keys.some((key) => nacksOf(key) > 4)).toBe(are);
+    expect(keys.map(nacksOf)).toEqual(keys.map(() => 4));
   });
 
   test.each([{}, inStream(0)])('is nacked if its handler has been called: %o', async (more) => {

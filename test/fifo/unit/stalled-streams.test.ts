@@ -4,6 +4,7 @@ import type { Arrival } from '../../../src/shared/fifo/arrival.ts';
 import { type Cursor, freshCursor, skippedNext } from '../../../src/shared/fifo/cursor.ts';
 import { isAwaitingRedelivery, triedMs } from '../../../src/shared/fifo/decide-state.ts';
 import { decideTurn } from '../../../src/shared/fifo/reconcile/decide.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
 import { recordingPublisher } from '../../support/fakes/recording-publisher.ts';
 import {
   backOffMs,
@@ -176,9 +177,11 @@ describe('what the operator is shown', () => {
     expect([(await redelivered).kind, logged]).toEqual(['ack', []]);
   });
 
-  test('a sweep logs a hung handler after the gap timeout, but not a healthy stream', async () => {
+  test('a sweep warns of a handler that outlasts the gap timeout, and logs no error', async () => {
     const { system, process, logged, meter } = fifoProcesses('park');
-    const worker = process()(({ attributes }) =>
+    const warn = (fields: object, text: string) =>
+      void logged.push({ level: 'warn', text, fields });
+    const worker = process({ log: { ...silentLog, warn } })(({ attributes }) =>
       attributes['ptk-stream'] === 'hung' ? new Promise(() => {}) : Promise.resolve(),
     );
     for (const stream of ['hung', 'well']) {
@@ -195,11 +198,11 @@ describe('what the operator is shown', () => {
     await system.time.advance(60_000);
     expect(await told()).toEqual([
       [
-        'stream stands still: its next number is not done',
+        'stream waits for a handler that is still running',
         expect.objectContaining({ stream: 'hung', seq: 1, triedMs: long + 59_999 }),
       ],
     ]);
-    expect(meter.counts.get('ptk.fifo.stuck')).toBe(1);
+    expect(meter.counts.get('ptk.fifo.stuck')).toBeUndefined();
   });
 
   test('resume redelivers the parked message, which runs at once', async () => {

@@ -256,40 +256,6 @@ describe('a stream with a parked backlog', () => {
     await advance(5_000);
     expect(handled).toEqual([1]);
   });
-
-  test.each([0, 5_000])(
-    'aborts no handler if the backlog outlasts maxExtensionMs, with holdMs %i',
-    async (holdMs) => {
-      const aborted: number[] = [];
-      const { send, advance, handled } = await subscribed(
-        async (sequence, { signal }, { pause }) => {
-          await pause(500);
-          if (signal.aborted) aborted.push(sequence);
-        },
-        { fifo: { startAt: 1, holdMs }, pull: { maxExtensionMs: 10_000 } },
-      );
-      await send(...upTo(60));
-      await advance(40_000);
-      expect([handled, aborted]).toEqual([upTo(60), []]);
-    },
-  );
-
-  test('aborts no handler although its delivery had to wait for a slot', async () => {
-    const aborted: number[] = [];
-    const { send, sendTo, advance, handled } = await subscribed(
-      async (sequence, { signal }, { pause }) => {
-        await pause(400);
-        if (signal.aborted) aborted.push(sequence);
-      },
-      { concurrency: 1, fifo: { startAt: 1, holdMs: 0 }, pull: { maxExtensionMs: 10_000 } },
-    );
-    const streams = ['s', 't', 'u'];
-    for (const stream of streams) await sendTo(stream, upTo(20).slice(1));
-    await advance(2_000);
-    await Promise.all([send(1), sendTo('t', [1]), sendTo('u', [1])]);
-    await advance(60_000);
-    expect([handled.length, aborted]).toEqual([60, []]);
-  });
 });
 
 test('workers of a new subscription join a running stream within seconds', async () => {

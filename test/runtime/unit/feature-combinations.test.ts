@@ -91,9 +91,8 @@ test('a batch fills again after a pause', async () => {
   expect(sizes).toEqual([2]);
 });
 
-test('a batch.waitMs that conflicts with pull.maxExtensionMs is rejected', async () => {
-  const options = { pull: { maxExtensionMs: 60_000 }, batch: { waitMs: 60_000 } };
-  await expect(subscribed(() => {}, options)).rejects.toThrow(
-    'batch.waitMs is 60000; it must be from 0 to 30000, half of pull.maxExtensionMs',
+test('pull.maxExtensionMs is rejected, with the option that replaces it', async () => {
+  await expect(subscribed(() => {}, { pull: { maxExtensionMs: 60_000 } } as never)).rejects.toThrow(
+    /no option pull.maxExtensionMs.*Use timeoutMs/,
   );
 });

@@ -45,6 +45,17 @@ export function outstandingOf(subscription: object): {
 }
 
 /**
+ * Keeps an open subscription reading, and leaves its flow control to Pub/Sub. At its limit the client
+ * would pause the stream. Pub/Sub still replaces an expired delivery then, and that message would
+ * expire unread, again and again. The public option sets both limits at once.
+ */
+export function readWithoutPause(subscription: object): void {
+  const none = Number.POSITIVE_INFINITY;
+  const inventory = Reflect.get(subscription, '_subscriber')?._inventory;
+  inventory?.setOptions({ maxMessages: none, maxBytes: none });
+}
+
+/**
  * Whether a subscription has message ordering, as Pub/Sub has said on its stream. The public way
  * needs the permission to read the subscription.
  */

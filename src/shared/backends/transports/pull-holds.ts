@@ -72,8 +72,11 @@ export function createPullHolds(parts: HoldParts): PullHolds {
       return runAgainAfter(delivery, jittered(system, outageCheckMs), noLimit);
     const lease = otherLeaseOf(verdict);
     const { message } = delivery;
-    // Repeated nacks would let a dead-letter policy take a message that cannot be stored.
-    const mustStay = message.deliveryAttempt !== undefined && !parts.mayStore(message);
+    // Under a dead-letter policy, a nack also charges the later messages of an ordering key, and
+    // repeated nacks lose a message that cannot be stored.
+    const mustStay =
+      message.deliveryAttempt !== undefined &&
+      (message.orderingKey !== '' || !parts.mayStore(message));
     if (!lease || !(mustStay || held.hasRoom(delivery))) return false;
     const wait = leaseWaits.get(delivery) ?? {
       sinceMs: clock.monotonicMs(),

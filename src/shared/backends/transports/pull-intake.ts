@@ -50,7 +50,6 @@ export function createIntake(
     stream.hasReceived() || stream.toldOrdering() !== undefined;
   const streamParts: StreamParts = {
     ...parts,
-    isOwn: parts.extraStream !== undefined,
     onEnd: (stream) => window?.onEnd(stream),
     onDraining(stream) {
       streams.delete(stream);
@@ -71,7 +70,7 @@ export function createIntake(
       }),
     };
     if (Object.keys(options).length > 0) subscription.setOptions(options);
-    const stream = openStream(subscription, limits?.messages ?? 0, streamParts);
+    const stream = openStream(subscription, limits, streamParts);
     streams.add(stream);
     unclosed.add(stream);
     if (!limits) return;
@@ -93,6 +92,8 @@ export function createIntake(
      * after its start.
      */
     isOpening: () => cancelOpening !== undefined,
+    /** Whether a stream that was replaced may still have acks to send. */
+    isDraining: () => [...unclosed].some((stream) => stream.state() !== 'open'),
     adjust(load: Load): void {
       if (!cancelOpening) window?.adjust(load);
     },

@@ -1,11 +1,12 @@
 import type { Message as PubsubMessage } from '@google-cloud/pubsub';
 import type { Log, System } from '../../core/ports.ts';
 import type { PulledSubscription } from '../../core/pubsub-client.ts';
-import type { LiveStream, Unacked } from '../../execution/decide-window.ts';
+import { isOverfull, type LiveStream, type Unacked } from '../../execution/decide-window.ts';
 import {
   grpcStreamOf,
   isBetweenStreams,
   orderingReportedByStream,
+  readWithoutPause,
 } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient, stopExtending } from './pull-client.ts';
 import { keepOpen, type PullFault } from './pull-connection.ts';
@@ -28,10 +29,8 @@ export interface PullStream extends LiveStream {
 export interface StreamParts {
   readonly system: System;
   readonly log: Log;
-  /** False for the caller's subscription object, which may be opened again. */
-  readonly isOwn: boolean;
   receive(received: PubsubMessage, stream: PullStream): void;
-  /** Pub/Sub has ended the stream. Unless it is closed now, the client opens another. */
+  /** Pub/Sub no longer counts the stream's deliveries. Unless it is closed now, more will arrive. */
   onEnd(stream: PullStream): void;
   /** No more messages can arrive on a closed stream. */
   onDraining(stream: PullStream): void;
@@ -39,10 +38,13 @@ export interface StreamParts {
   onClosed(stream: PullStream): void;
 }
 
-/** @param subscription not open yet */
+/**
+ * @param subscription not open yet
+ * @param limits those of its options; absent for the caller's own object, which may be opened again
+ */
 export function openStream(
   subscription: PulledSubscription,
-  limit: number,
+  limits: Unacked | undefined,
   parts: StreamParts,
 ): PullStream {
   const { system, log } = parts;
@@ -63,10 +65,11 @@ export function openStream(
     source = grpcStreamOf(subscription);
     const isReplaced = held.messages > 0 && source !== before;
     parts.receive(received, stream);
-    if (isReplaced || isBetweenStreams(subscription)) noteEnd();
+    if (isReplaced || isBetweenStreams(subscription) || (limits && isOverfull(held, limits)))
+      noteEnd();
   };
   const letGoIfDrained = () => {
-    if (parts.isOwn && state === 'draining' && held.messages === 0) stopExtending(subscription);
+    if (limits && state === 'draining' && held.messages === 0) stopExtending(subscription);
   };
   const startClosing = (busyMs: number, isConnected?: boolean): ClosingClient => {
     state = 'closing';
@@ -96,7 +99,7 @@ export function openStream(
     };
   };
   const stream: PullStream = {
-    limit,
+    limit: limits?.messages ?? 0,
     held,
     state: () => state,
     count(change) {
@@ -111,5 +114,6 @@ export function openStream(
   subscription.on('error', noteEnd);
   subscription.on('debug', () => isBetweenStreams(subscription) && noteEnd());
   subscription.on('message', receive);
+  if (limits) readWithoutPause(subscription);
   return stream;
 }

@@ -25,11 +25,13 @@ test.for([
     setOptions() {},
     async close() {},
   });
-  const intake = createIntake(subscription, {
+  const intake = createIntake(() => subscription, {
     system: { clock, randomId: () => 'id', random: () => 0.5 },
     log: silentLog,
     concurrency: 1,
-    maxExtensionMs: 60_000,
+    held: { messages: 0, bytes: 0 },
+    extendsEndlessly: false,
+    onChange() {},
     ackDelayMs: undefined,
     perSecond: undefined,
     extraStream: undefined,

@@ -192,9 +192,10 @@ test.each(['pause', 'close'])(
   },
 );
 
-test('a long queue opens the second stream, for the other keys', () => {
-  const { deliver, streams } = ordered({ options: { concurrency: 1 } });
+test('a long queue opens the second stream, for the other keys', async () => {
+  const { deliver, streams, advance } = ordered({ options: { concurrency: 1 } });
   deliver('a1', 'a2', 'a3', 'a4', 'a5', 'a6');
+  await advance();
   expect(streams).toHaveLength(2);
 });
 

@@ -1,53 +1,100 @@
-import { EventEmitter } from 'node:events';
-import type { SubscriptionOptions } from '@google-cloud/pubsub';
-import { expect, test, vi } from 'vitest';
-import { createWindow } from '../../../../src/shared/backends/transports/pull-window.ts';
-import { silentLog } from '../../../../src/testing/doubles.ts';
-import { manualSystem } from '../../../support/time/manual-system.ts';
+import { describe, expect, test } from 'vitest';
+import { windowedPull } from '../support/windowed-pull.ts';
 
-test('the flow control window doubles when half of it waits, and shrinks 30 s after the load falls', async () => {
-  const { clock, time } = manualSystem();
-  const streams: EventEmitter[] = [];
-  const limits: unknown[] = [];
-  const extraStream = () => {
-    const events = new EventEmitter();
-    streams.push(events);
-    return Object.assign(events, {
-      name: 's',
-      open() {},
-      setOptions: ({ flowControl }: SubscriptionOptions) =>
-        flowControl && limits.push(flowControl.maxMessages),
-      close: async () => events.emit('close'),
-    }) as never;
-  };
-  const parts = {
-    extraStream,
-    receive() {},
-    concurrency: 1,
-    maxExtensionMs: 60_000,
-    clock,
-    log: silentLog,
-  };
-  const window = createWindow({ ...parts, subscription: extraStream() });
-  const openAfter = async (waiting: number, ms: number) => {
-    window.adjust({ withoutSlot: waiting, busy: waiting, all: waiting, isRateUnused: false });
-    await time.advance(ms);
-    return streams.filter((stream) => stream.listenerCount('message') > 0).length;
-  };
-  expect([
-    await openAfter(2, 0),
-    await openAfter(3, 0),
-    await openAfter(2, 29_000),
-    await openAfter(5, 60_000),
-  ]).toEqual([0, 1, 1, 1]);
-  expect([await openAfter(0, 30_000), await openAfter(3, 0)]).toEqual([0, 1]);
-  for (const waiting of [5, 6, 11, 12, 12]) await openAfter(waiting, 0);
-  expect(limits.splice(0)).toEqual([6, 6, 6, 12, 24]);
-  expect(await openAfter(11, 30_000)).toBe(2);
-  for (let step = 0; step < 9; step++) await openAfter(999, 0);
-  expect(limits).toEqual([24, 48, 96, 192, 384, 232]);
-  window.close(0);
-  expect(await openAfter(9, 0)).toBe(0);
+const mostBytes = 104_857_600;
+const limitsOf = ({ streams }: ReturnType<typeof windowedPull>) =>
+  streams().map(({ flowControl }) => flowControl?.maxMessages);
+
+describe('when Pub/Sub ends a stream', () => {
+  test.each([1, 7, 100])(
+    'a worker with a concurrency of %d keeps to its window, and keeps its slots busy',
+    async (concurrency) => {
+      const worker = windowedPull(concurrency);
+      await worker.publish(concurrency * 12 + 20);
+      for (let round = 0; round < 20; round++) {
+        if (round % 3 === 0) await worker.endStreams();
+        await worker.finish(Math.ceil(concurrency / 3));
+        expect(worker.running.size).toBe(concurrency);
+        expect(worker.streams().length).toBeLessThanOrEqual(8);
+      }
+      expect([worker.peak.messages, worker.nacked]).toEqual([2 * concurrency + 4, []]);
+    },
+  );
+
+  test('a long handler does not keep new messages out', async () => {
+    const worker = windowedPull(100);
+    await worker.publish(1);
+    await worker.endStreams();
+    expect(limitsOf(worker)).toEqual([203]);
+  });
+
+  test('an idle worker returns to one stream', async () => {
+    const worker = windowedPull(100);
+    await worker.publish(100);
+    await worker.endStreams();
+    await worker.finish();
+    expect(worker.streams().length).toBeGreaterThan(1);
+    await worker.endStreams();
+    expect([limitsOf(worker), worker.pull.isIdle()]).toEqual([[204], true]);
+  });
+
+  test('a stream that the client has replaced silently is closed at its first delivery', async () => {
+    const worker = windowedPull(10);
+    await worker.publish(20);
+    await worker.endStreams(false);
+    await worker.publish(1);
+    expect(limitsOf(worker)).toEqual([3]);
+    await worker.publish(100);
+    expect(worker.held()).toBe(24);
+  });
+});
+
+test('expired ack deadlines do not add a window each time', async () => {
+  const worker = windowedPull(10);
+  await worker.publish(500);
+  for (let round = 0; round < 5; round++) await worker.expireAll();
+  expect(worker.peak.messages).toBeLessThanOrEqual(48);
+});
+
+describe('behind slow ordering keys', () => {
+  test.each([1, 100])(
+    'the window of concurrency %d grows to 1,000 messages, also across stream ends',
+    async (concurrency) => {
+      const worker = windowedPull(concurrency);
+      await worker.publish(800, 1, () => 'slow');
+      await worker.endStreams();
+      await worker.publish(50);
+      expect(worker.waitingInPubsub()).toBe(0);
+      await worker.publish(500, 1, () => 'slow');
+      await worker.endStreams();
+      expect(worker.peak.messages).toBe(1_000);
+    },
+  );
+
+  test.each([200_000, 600_000, 9_000_000])(
+    'a worker holds about 100 MB of messages of %d bytes, also after small ones',
+    async (bytes) => {
+      const worker = windowedPull(100);
+      const manyKeys = (n: number) => `key-${n % 100}`;
+      await worker.publish(800, 1, manyKeys);
+      await worker.publish(1_000, bytes, manyKeys);
+      for (let round = 0; round < 14; round++) await worker.finish();
+      expect(worker.peak.bytes).toBeGreaterThan(mostBytes * 0.8);
+      // Each stream may exceed its part by one message.
+      expect(worker.peak.bytes).toBeLessThan(mostBytes + 8 * bytes);
+    },
+  );
+
+  test('the window shrinks 30 s after the waiting has ended', async () => {
+    const worker = windowedPull(1);
+    await worker.publish(4, 1, () => 'slow');
+    for (let round = 0; round < 4; round++) await worker.finish();
+    const total = () => limitsOf(worker).reduce((sum = 0, limit = 0) => sum + limit, 0);
+    await worker.advance(28_000);
+    expect(total()).toBe(12);
+    await worker.advance(3_000);
+    expect(limitsOf(worker)).toEqual([6]);
+  });
 });
 
 test.each([
@@ -55,17 +102,8 @@ test.each([
   { concurrency: 40, delayMs: 10 },
   { concurrency: 100, delayMs: 25 },
   { concurrency: 300, delayMs: 25 },
-])('with a concurrency of $concurrency, acks wait for $delayMs ms', ({ concurrency, delayMs }) => {
-  const setOptions = vi.fn();
-  const subscription = { setOptions } as never;
-  createWindow({
-    subscription,
-    extraStream: () => subscription,
-    receive() {},
-    concurrency,
-    maxExtensionMs: 60_000,
-    clock: manualSystem().clock,
-    log: silentLog,
-  });
-  expect(setOptions.mock.lastCall?.[0].batching).toEqual({ maxMilliseconds: delayMs });
+])('with a concurrency of $concurrency, acks wait for $delayMs ms', async (given) => {
+  const worker = windowedPull(given.concurrency);
+  await worker.advance(1);
+  expect(worker.streams()[0]?.batching).toEqual({ maxMilliseconds: given.delayMs });
 });

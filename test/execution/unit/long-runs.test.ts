@@ -1,0 +1,59 @@
+import { expect, test } from 'vitest';
+import { virtualService } from '../../support/setups/memory-runtimes.ts';
+
+const hour = 3_600_000;
+/** Long leases, so that hours pass with few renewals. */
+const rarely = { dedup: { leaseMs: hour }, fifo: { leaseMs: hour }, pull: { sweepEveryMs: hour } };
+
+test.each([
+  ['without a stream', undefined, {}],
+  ['in a stream', 's', {}],
+  ['in a stream whose backlog is parked', 's', { fifo: { ...rarely.fifo, holdMs: 0 } }],
+])('%s, handlers of 70 minutes run once each, however long they wait', async (_, stream, more) => {
+  const service = virtualService({ redeliverMs: 1_000 });
+  const { ptk } = service.start();
+  const ended: [string, boolean][] = [];
+  await service.settled(
+    ptk.subscribe(
+      'orders',
+      async ({ key }, { signal }) => {
+        await service.pause(70 * 60_000);
+        ended.push([key, signal.aborted]);
+      },
+      { ...rarely, ...more, concurrency: 1 },
+    ),
+  );
+  const keys = ['a', 'b', 'c'];
+  for (const key of keys) await service.settled(ptk.publish('orders', { key, text: key, stream }));
+  await service.advance(3.6 * hour);
+  expect([ended, service.nacked]).toEqual([keys.map((key) => [key, false]), []]);
+});
+
+test('without timeoutMs, a handler is aborted after a day', async () => {
+  const service = virtualService();
+  const { ptk } = service.start();
+  const signals: AbortSignal[] = [];
+  const hang = (_: unknown, { signal }: { signal: AbortSignal }) =>
+    new Promise<void>(() => void signals.push(signal));
+  await service.settled(ptk.subscribe('orders', hang, rarely));
+  await service.settled(ptk.publish('orders', { text: 'a' }));
+  await service.advance(23.9 * hour);
+  expect(signals.map(({ aborted }) => aborted)).toEqual([false]);
+  await service.advance(0.2 * hour);
+  expect(signals[0]?.reason.message).toBe('the handler exceeded timeoutMs (86400000 ms)');
+});
+
+test.each([
+  [600_000, undefined, false],
+  [600_001, undefined, true],
+  [600_001, 'requests', true],
+  [hour, 'always', false],
+] as const)('receive with timeoutMs %d and cpu %s is refused: %s', async (timeoutMs, cpu, is) => {
+  const pushConfig = { pushEndpoint: 'https://shop.example.com/pubsub' };
+  const service = virtualService({ metadata: { pushConfig } });
+  const { ptk } = service.start({ cpu });
+  const outcome = await service.settled(
+    ptk.receive('orders', () => {}, { timeoutMs, token: 'platform' }).then(() => 'ok', String),
+  );
+  expect(outcome).toMatch(is ? /timeoutMs is 600001.*cpu: 'always'/ : /^ok$/);
+});
