@@ -3,7 +3,7 @@ import { readable } from '../../../src/console/pages/message-actions.ts';
 import { toDelivered } from '../../../src/runtime/context/message.ts';
 import { messageOf } from '../../../src/shared/backends/transports/push.ts';
 import { isNestedDeeper } from '../../../src/shared/core/json.ts';
-import { parsed } from '../../../src/shared/dedup/keys/payload.ts';
+import { parsed } from '../../../src/shared/dedup/keys/canonical.ts';
 import { wakeUpOf } from '../../../src/shared/delay/decide-wake-ups.ts';
 import { readTask } from '../../../src/shared/delay/tasks.ts';
 import { testMessage } from '../../../src/testing/doubles.ts';

@@ -9,6 +9,7 @@ import {
 } from '../../core/message.ts';
 import { anyContent } from '../decide.ts';
 import type { KeyRules } from '../identity.ts';
+import { parsed } from './canonical.ts';
 import { withDefaultFingerprint } from './key-rules.ts';
 import {
   canonical,
@@ -18,7 +19,6 @@ import {
   eventIdentityOf,
   keyPart,
   missing,
-  parsed,
   valueAt,
 } from './payload.ts';
 
@@ -72,7 +72,7 @@ export function payloadKey(...paths: readonly string[]): KeyOf {
   return withDefaultFingerprint(payloadFingerprint('$'), ({ data }) => {
     const payload = parsed(data);
     // Hash the payload, because keys appear in logs, records and headers.
-    if (queries.length === 0) return `sha256:${hash(canonical(payload, 'the payload'))}`;
+    if (queries.length === 0) return `sha256:${hash(canonical(payload, 'the payload').toString())}`;
     return `[${queries.map(({ path, query }) => canonical(valueAt(query, path, payload), `the payload at ${path}`)).join(',')}]`;
   });
 }
@@ -117,8 +117,8 @@ export function payloadFingerprint(...paths: readonly string[]): (message: Messa
     const attributes = queries.length === 0 ? message.attributes : {};
     try {
       const payload = parsed(message.data);
-      const text = canonicalFieldsOf(queries, payload) ?? canonical(payload, 'the payload');
-      return fingerprintOf({ data: Buffer.from(text), attributes });
+      const data = canonicalFieldsOf(queries, payload) ?? canonical(payload, 'the payload');
+      return fingerprintOf({ data, attributes });
     } catch {
       return fingerprintOf({ data: message.data, attributes });
     }

@@ -1,9 +1,8 @@
-import canonicalize from 'canonicalize';
 import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
 import { attempted, invalid, malformed, ToolkitError, textOf } from '../../core/errors.ts';
 import { describeType } from '../../core/guards.ts';
-import { isNestedDeeper } from '../../core/json.ts';
 import { checkedKey, type Message } from '../../core/message.ts';
+import { canonicalBytesOf, inCanonicalOrder, parsed } from './canonical.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
 
@@ -43,40 +42,35 @@ export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue):
 }
 
 /**
- * A canonical string of all values at the given paths, or `undefined` if there are no non-null
+ * The canonical form of all values at the given paths, or `undefined` if there are no non-null
  * matches.
  * @throws if a value cannot be read or serialized
  */
 export function canonicalFieldsOf(
   queries: readonly JSONPathQuery[],
   payload: JSONValue,
-): string | undefined {
+): Buffer | undefined {
   const valuesIn = (value: JSONValue, query: JSONPathQuery) =>
     Array.from(query.lazyQuery(value), (node) => node.value);
   const fields = queries.map((query) => {
     const values = valuesIn(payload, query);
     // The order of multiple matches depends on property order, so query the canonical form.
-    return values.length > 1 ? valuesIn(JSON.parse(written(payload)), query) : values;
+    return values.length > 1 ? valuesIn(inCanonicalOrder(payload), query) : values;
   });
   if (fields.every((values) => values.every((value) => value === null))) return undefined;
-  // Canonical JSON contains no line feeds or tabs, so these separators are unambiguous.
-  return fields.map((values) => values.map(written).join('\n')).join('\t');
+  return canonicalBytesOf(fields);
 }
-
-/** Serialises a value as canonical JSON (RFC 8785). @throws for a lone surrogate */
-const written = (value: JSONValue): string => canonicalize(value) ?? '';
 
 /**
  * Canonical JSON (RFC 8785). Errors name the location but never quote the payload.
  * @throws KEY_MISSING for null; MALFORMED_MESSAGE
  */
-export function canonical(value: JSONValue, place: string): string {
+export function canonical(value: JSONValue, place: string): Buffer {
   if (value === null) throw missing(`${place} is null`);
   if (typeof value === 'string' && value.trim() === '') throw malformed(`${place} is empty`);
   try {
-    return written(value);
+    return canonicalBytesOf([[value]]);
   } catch {
-    // A lone surrogate is the only parsed JSON value that canonicalisation rejects.
     throw malformed(`${place} holds a lone surrogate`);
   }
 }
@@ -88,67 +82,6 @@ export function canonical(value: JSONValue, place: string): string {
 export function keyPart(value: string, what: string): string {
   checkedKey(value, what);
   return value;
-}
-
-const utf8 = new TextDecoder('utf-8', { fatal: true });
-
-/**
- * Parses the payload, turning numbers that a double cannot represent into strings. RFC 8785
- * supports only doubles, so 9007199254740993 and …992 would otherwise give the same key. Rejecting
- * them would exclude common 64-bit ids, and a custom serializer would mean giving up
- * `canonicalize`, the reference implementation.
- * @throws MALFORMED_MESSAGE
- */
-export function parsed(data: Uint8Array): JSONValue {
-  let text: string;
-  try {
-    text = utf8.decode(data);
-  } catch {
-    throw malformed('the payload is not UTF-8');
-  }
-  if (isNestedDeeper(text, levels))
-    throw malformed(`the payload is nested more than ${levels} levels deep`);
-  try {
-    return mayNeedMarks.test(text) ? JSON.parse(text, marked) : JSON.parse(text);
-  } catch {
-    // The original error message quotes the payload.
-    throw malformed('the payload is not JSON');
-  }
-}
-
-/** The reviver and the canonical form are recursive. */
-const levels = 500;
-
-/**
- * Prefixes numbers that a double cannot represent. It is doubled at the start of a string, so that
- * the two never collide.
- */
-const mark = '\0';
-/**
- * Matches JSON that may need the reviver, which makes parsing five times slower. Numbers of up to
- * fifteen digits fit a double.
- */
-const mayNeedMarks = /[\d.]{16}|\d[eE]|\\u0000/;
-
-function marked(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
-  if (typeof value === 'string' && value.startsWith(mark)) return mark + value;
-  if (typeof value !== 'number') return value;
-  const exact = decimal(context?.source ?? String(value));
-  return exact === decimal(String(value)) ? value : mark + exact;
-}
-
-/** Normalizes a number literal: `1.50` and `15e-1` both become `15e-1`. */
-function decimal(source: string): string {
-  const [, sign, whole, fraction = '', power = 0] =
-    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
-  if (whole === undefined) return source;
-  const digits = (whole + fraction).replace(/^0+/, '');
-  if (digits === '') return '0';
-  // Trims trailing zeros in a loop, because the pattern /0+$/ takes quadratic time.
-  let end = digits.length;
-  while (digits[end - 1] === '0') end--;
-  const exponent = Number(power) - fraction.length + digits.length - end;
-  return Number.isSafeInteger(exponent) ? `${sign}${digits.slice(0, end)}e${exponent}` : source;
 }
 
 type EventIdentity = { readonly source: string; readonly id: string };
