@@ -1,15 +1,12 @@
 import { ToolkitError, textOf } from '../core/errors.ts';
-import { logFailure } from '../core/log-failure.ts';
 import { readOptions } from '../core/options.ts';
 import type { Publisher } from '../core/ports.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../core/time.ts';
 import { relayBackoffMs, type Unnumbered } from './decide.ts';
 import { outboxOptions } from './options.ts';
-import { markDead, publishInOrder } from './publish-group.ts';
-import { createMarker } from './publishing.ts';
+import { createGroupPublisher } from './publish-group.ts';
 import { entriesAtOnce, streamsAtOnce } from './relay-turns.ts';
 import { lateMarkMs, type SequencerParts } from './sequencer.ts';
-import { entryIdOf } from './store.ts';
 
 /** `isRejected`: its caller has got an error already, so `close` does not report it. */
 type Left = Pick<Unnumbered, 'stream' | 'key' | 'topic'> & { readonly isRejected?: boolean };
@@ -37,7 +34,7 @@ export function createRepublisher(parts: SequencerParts) {
   const { handoffMs, storeTimeoutMs, stubTtlSeconds } = readOptions(outboxOptions, parts.options);
   const streams = withStoreTimeouts(parts.streams, clock, storeTimeoutMs);
   const publishing = { streams, publisher, clock, log, handoffMs };
-  const mark = createMarker(streams, stubTtlSeconds * 1000);
+  const publishEntries = createGroupPublisher(publishing, stubTtlSeconds * 1000);
   /** By stream and key. */
   const left = new Map<string, Map<string, Left>>();
   let refusal: ToolkitError | undefined;
@@ -50,23 +47,16 @@ export function createRepublisher(parts: SequencerParts) {
     const sinceMs = clock.monotonicMs();
     const { entries } = await streams.look(stream, page);
     const pending = entries.flatMap((entry) => (entry?.state === 'pending' ? entry : []));
-    const outcomes = await publishInOrder(publishing, pending);
+    const { outcomes, dead, mark } = await publishEntries(pending, false);
     const failed = new Set(pending.flatMap(({ key }) => (outcomes.has(key) ? [] : key)));
     // A key that was added again meanwhile may have been numbered after the read.
     for (const one of page)
       if (!failed.has(one.key) && own.get(one.key) === one) own.delete(one.key);
-    const refused = pending.filter(({ key }) => outcomes.get(key) instanceof ToolkitError);
-    if (refused[0]) {
-      refusal = outcomes.get(refused[0].key) as ToolkitError;
+    if (dead[0]) {
+      refusal = outcomes.get(dead[0].key) as ToolkitError;
       log.error({ stream, reason: textOf(refusal) }, 'entry can never be published');
-      await markDead(publishing, refused, false, ({ key }) => textOf(outcomes.get(key)));
     }
-    const marks = pending.flatMap((entry) => {
-      const messageId = outcomes.get(entry.key);
-      return typeof messageId === 'string' ? { entry, id: entryIdOf(entry), messageId } : [];
-    });
-    if (marks.length > 0 && clock.monotonicMs() - sinceMs < lateMarkMs)
-      await mark(marks).catch(logFailure(log, 'warn', 'not marked as published', { stream }));
+    if (clock.monotonicMs() - sinceMs < lateMarkMs) await mark?.();
     return failed.size === 0;
   };
 
