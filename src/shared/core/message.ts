@@ -373,10 +373,18 @@ export const dataFingerprintOf = ({ data }: Pick<Message, 'data'>): string =>
  * `createDedup({ fingerprintOf: (message) => fingerprintOf(message), … })`.
  */
 export function fingerprintOf({ data, attributes }: Pick<Message, 'data' | 'attributes'>): string {
+  if (data.length > textBytes) return longFingerprintOf(digest('sha256', data), attributes);
+  return withAttributes(`=${latin1(data)}`, attributes);
+}
+
+/** `fingerprintOf` for data above `textBytes`, given its SHA-256. */
+export const longFingerprintOf = (sha256: string, attributes: Message['attributes']): string =>
+  withAttributes(`#${sha256}`, attributes);
+
+function withAttributes(body: string, attributes: Message['attributes']): string {
   const own: [string, string][] = [];
   for (const entry of Object.entries(attributes)) if (!notTheUsers.test(entry[0])) own.push(entry);
   if (own.length > 1) own.sort(([a], [b]) => (a < b ? -1 : 1));
-  const body = data.length > textBytes ? `#${digest('sha256', data)}` : `=${latin1(data)}`;
   // Attributes come first, because the end of their JSON array is unambiguous whatever the data
   // contains.
   return digest('sha256', `${own.length === 0 ? '[]' : JSON.stringify(own)}${body}`);

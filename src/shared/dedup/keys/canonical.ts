@@ -1,7 +1,9 @@
+import { createHash, type Hash } from 'node:crypto';
 import canonicalize from 'canonicalize';
 import type { JSONValue } from 'json-p3';
 import { malformed } from '../../core/errors.ts';
 import { endOfString, isNestedDeeper } from '../../core/json.ts';
+import { fingerprintOf, hash, longFingerprintOf, type Message } from '../../core/message.ts';
 
 // Reads a JSON payload, and writes its canonical form (RFC 8785). Both run before the claim, where a
 // crash uses no attempt, so neither may need much more heap than `JSON.parse`.
@@ -12,23 +14,70 @@ const pieceLength = 65_536;
 const utf8 = new TextDecoder('utf-8', { fatal: true });
 
 type Write = (text: string) => void;
+/** A text that is produced in pieces. A string of millions of pieces would take 30 bytes for each. */
+type Pieces = (write: Write) => void;
 
-/** Collects text outside the heap. A string of millions of pieces would take 30 bytes for each. */
-function bytesOf(writeAll: (write: Write) => void): Buffer {
-  const pieces: Buffer[] = [];
+/** Joins small pieces, and passes them on once they reach `pieceLength`. @returns the rest */
+function drain(pieces: Pieces, take: Write): string {
   let piece = '';
-  writeAll((text) => {
+  pieces((text) => {
     piece += text;
     if (piece.length < pieceLength) return;
-    pieces.push(Buffer.from(piece));
+    take(piece);
     piece = '';
   });
-  return pieces.length === 0 ? Buffer.from(piece) : Buffer.concat([...pieces, Buffer.from(piece)]);
+  return piece;
+}
+
+/** Collects the pieces outside the heap. */
+export function joined(pieces: Pieces): string {
+  const buffers: Buffer[] = [];
+  const rest = drain(pieces, (piece) => buffers.push(Buffer.from(piece)));
+  return buffers.length === 0 ? rest : Buffer.concat([...buffers, Buffer.from(rest)]).toString();
+}
+
+/** The SHA-256 of a long text, or else the text. */
+function digested(pieces: Pieces) {
+  let long: Hash | undefined;
+  const rest = drain(pieces, (piece) => {
+    long = (long ?? createHash('sha256')).update(piece);
+  });
+  return { rest, sha256: long?.update(rest).digest('hex') };
+}
+
+/** `hash` of the text. */
+export function hashOfPieces(pieces: Pieces): string {
+  const { rest, sha256 } = digested(pieces);
+  return sha256 ?? hash(rest);
+}
+
+/** `fingerprintOf` a message whose data is the text. */
+export function fingerprintOfPieces(pieces: Pieces, attributes: Message['attributes']): string {
+  const { rest, sha256 } = digested(pieces);
+  return sha256
+    ? longFingerprintOf(sha256, attributes)
+    : fingerprintOf({ data: Buffer.from(rest), attributes });
+}
+
+function writeString(text: string, write: Write): void {
+  if (text.length <= pieceLength) {
+    write(canonicalize(text) ?? '');
+    return;
+  }
+  write('"');
+  for (let start = 0, end = 0; start < text.length; start = end) {
+    end = start + pieceLength;
+    // Keeps a surrogate pair in one piece.
+    if ((text.codePointAt(end - 1) ?? 0) > 0xffff) end++;
+    write(canonicalize(text.slice(start, end))?.slice(1, -1) ?? '');
+  }
+  write('"');
 }
 
 /** @throws for a lone surrogate, the only parsed value that has no canonical form */
-function writeValue(value: JSONValue, write: Write): void {
-  if (typeof value !== 'object' || value === null) write(canonicalize(value) ?? '');
+export function writeValue(value: JSONValue, write: Write): void {
+  if (typeof value === 'string') writeString(value, write);
+  else if (typeof value !== 'object' || value === null) write(canonicalize(value) ?? '');
   else if (Array.isArray(value)) {
     write('[');
     value.forEach((item, index) => {
@@ -39,7 +88,9 @@ function writeValue(value: JSONValue, write: Write): void {
   } else {
     write('{');
     for (const [index, name] of Object.keys(value).sort().entries()) {
-      write(`${index > 0 ? ',' : ''}${canonicalize(name)}:`);
+      if (index > 0) write(',');
+      writeString(name, write);
+      write(':');
       writeValue(value[name], write);
     }
     write('}');
@@ -47,39 +98,10 @@ function writeValue(value: JSONValue, write: Write): void {
 }
 
 /**
- * Lists of values, with a line feed between values and a tab between lists. Canonical JSON contains
- * neither.
- * @throws for a lone surrogate
+ * The key and the fingerprints of a message are derived in one turn, and share this. Nothing may
+ * change the value. The bytes are a copy, because a caller may reuse its buffer.
  */
-export const canonicalBytesOf = (lists: readonly (readonly JSONValue[])[]): Buffer =>
-  bytesOf((write) => {
-    for (const [place, values] of lists.entries()) {
-      if (place > 0) write('\t');
-      values.forEach((value, index) => {
-        if (index > 0) write('\n');
-        writeValue(value, write);
-      });
-    }
-  });
-
-/**
- * Gives properties the order that they have after parsing the canonical form. It replaces the nested
- * objects, because a copy would double the memory.
- * @throws for a lone surrogate
- */
-export function inCanonicalOrder(value: JSONValue): JSONValue {
-  if (typeof value !== 'object' || value === null) return canonicalize(value) && value;
-  if (Array.isArray(value)) {
-    for (const [index, item] of value.entries()) value[index] = inCanonicalOrder(item);
-    return value;
-  }
-  const names = Object.keys(value).sort();
-  for (const name of names) value[name] = canonicalize(name) && inCanonicalOrder(value[name]);
-  return Object.fromEntries(names.map((name) => [name, value[name]]));
-}
-
-/** The key and the fingerprints of a message are derived in one turn, and share this. */
-let last: { readonly text: string; readonly value: JSONValue } | undefined;
+let last: { readonly data: Buffer; readonly value: JSONValue } | undefined;
 
 /**
  * Parses the payload, turning numbers that a double cannot represent into strings. RFC 8785
@@ -88,18 +110,19 @@ let last: { readonly text: string; readonly value: JSONValue } | undefined;
  * @throws MALFORMED_MESSAGE
  */
 export function parsed(data: Uint8Array): JSONValue {
+  if (last?.data.equals(data)) return last.value;
+  last = undefined;
   let text: string;
   try {
     text = utf8.decode(data);
   } catch {
     throw malformed('the payload is not UTF-8');
   }
-  if (last?.text === text) return last.value;
   if (isNestedDeeper(text, levels))
     throw malformed(`the payload is nested more than ${levels} levels deep`);
-  last = undefined;
+  if (mayNeedMarks.test(text)) text = withMarks(text);
   try {
-    last = { text, value: JSON.parse(mayNeedMarks.test(text) ? withMarks(text) : text) };
+    last = { data: Buffer.from(data), value: JSON.parse(text) };
   } catch {
     // The original error message quotes the payload.
     throw malformed('the payload is not JSON');
@@ -127,19 +150,22 @@ function withMarks(text: string): string {
     colon.lastIndex = end;
     return colon.test(text);
   };
-  return bytesOf((write) => {
-    let copied = 0;
+  let copied = 0;
+  const withThem = joined((write) => {
     for (let found = quoteOrNumber.exec(text); found; found = quoteOrNumber.exec(text)) {
       const { 0: token, index } = found;
       const isString = token === '"';
       if (isString) quoteOrNumber.lastIndex = endOfString(text, index) + 1;
-      const marked = isString ? text.startsWith(mark, index + 1) && `"${mark}` : markedNumber(token);
+      const marked = isString
+        ? text.startsWith(mark, index + 1) && `"${mark}`
+        : markedNumber(token);
       if (!marked || isName(quoteOrNumber.lastIndex)) continue;
       write(text.slice(copied, index) + marked);
       copied = index + token.length;
     }
-    write(text.slice(copied));
-  }).toString();
+    if (copied > 0) write(text.slice(copied));
+  });
+  return withThem || text;
 }
 
 function markedNumber(token: string): string | undefined {

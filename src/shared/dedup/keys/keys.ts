@@ -3,20 +3,19 @@ import {
   dataFingerprintOf,
   dedupKeyOf,
   fingerprintOf,
-  hash,
   type KeyOf,
   type Message,
 } from '../../core/message.ts';
 import { anyContent } from '../decide.ts';
 import type { KeyRules } from '../identity.ts';
-import { parsed } from './canonical.ts';
+import { fingerprintOfPieces, hashOfPieces, parsed } from './canonical.ts';
 import { withDefaultFingerprint } from './key-rules.ts';
 import {
   canonical,
-  canonicalFieldsOf,
   compiled,
   eventDataOf,
   eventIdentityOf,
+  fieldsFingerprintOf,
   keyPart,
   missing,
   valueAt,
@@ -72,7 +71,7 @@ export function payloadKey(...paths: readonly string[]): KeyOf {
   return withDefaultFingerprint(payloadFingerprint('$'), ({ data }) => {
     const payload = parsed(data);
     // Hash the payload, because keys appear in logs, records and headers.
-    if (queries.length === 0) return `sha256:${hash(canonical(payload, 'the payload').toString())}`;
+    if (queries.length === 0) return `sha256:${canonical(payload, 'the payload', hashOfPieces)}`;
     return `[${queries.map(({ path, query }) => canonical(valueAt(query, path, payload), `the payload at ${path}`)).join(',')}]`;
   });
 }
@@ -117,8 +116,10 @@ export function payloadFingerprint(...paths: readonly string[]): (message: Messa
     const attributes = queries.length === 0 ? message.attributes : {};
     try {
       const payload = parsed(message.data);
-      const data = canonicalFieldsOf(queries, payload) ?? canonical(payload, 'the payload');
-      return fingerprintOf({ data, attributes });
+      return (
+        (queries[0] && fieldsFingerprintOf(queries, payload)) ??
+        canonical(payload, 'the payload', (pieces) => fingerprintOfPieces(pieces, attributes))
+      );
     } catch {
       return fingerprintOf({ data: message.data, attributes });
     }

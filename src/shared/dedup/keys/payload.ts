@@ -1,17 +1,44 @@
-import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
+import { JSONPathEnvironment, type JSONPathQuery, type JSONValue, jsonpath } from 'json-p3';
 import { attempted, invalid, malformed, ToolkitError, textOf } from '../../core/errors.ts';
 import { describeType } from '../../core/guards.ts';
 import { checkedKey, type Message } from '../../core/message.ts';
-import { canonicalBytesOf, inCanonicalOrder, parsed } from './canonical.ts';
+import { fingerprintOfPieces, joined, parsed, writeValue } from './canonical.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
+
+const isIndex = (name: string): boolean =>
+  name === String(Number(name) >>> 0) && name !== '4294967295';
+
+/**
+ * The order of several matches must not depend on the publisher. This visits properties as if the
+ * canonical form had been parsed: array indexes first, as in every object, and then the sorted rest.
+ */
+const environment = Object.assign(new JSONPathEnvironment(), {
+  *entries(object: Members) {
+    const names = Object.keys(object);
+    const others = names.splice(names.findLastIndex(isIndex) + 1).sort();
+    for (const name of names.concat(others)) yield [name, object[name]];
+  },
+});
+
+/** Even `lazyQuery` collects all matches of a selector, at over 100 bytes each. */
+function withLazySelectors(query: JSONPathQuery): JSONPathQuery {
+  for (const selector of query.segments.flatMap(({ selectors }) => selectors)) {
+    Object.assign(selector, { resolve: selector.lazyResolve });
+    if (!(selector instanceof jsonpath.selectors.FilterSelector)) continue;
+    // The queries inside a filter stay eager. They throw for a huge result, where lazy ones collect it.
+    const evaluate = selector.expression.evaluate.bind(selector.expression);
+    selector.expression.evaluate = (context) => evaluate({ ...context, lazy: false });
+  }
+  return query;
+}
 
 /** @throws INVALID_SETTINGS */
 export function compiled(path: string): JSONPathQuery {
   if (typeof path !== 'string')
     throw invalid(`a JSONPath must be a string such as $.id, not ${describeType(path)}`);
   try {
-    return compile(path);
+    return withLazySelectors(environment.compile(path));
   } catch (error) {
     throw invalid(
       `the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`,
@@ -42,34 +69,43 @@ export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue):
 }
 
 /**
- * The canonical form of all values at the given paths, or `undefined` if there are no non-null
- * matches.
+ * The fingerprint of the canonical form of all values at the given paths, or `undefined` if there
+ * are no non-null matches.
  * @throws if a value cannot be read or serialized
  */
-export function canonicalFieldsOf(
+export function fieldsFingerprintOf(
   queries: readonly JSONPathQuery[],
   payload: JSONValue,
-): Buffer | undefined {
-  const valuesIn = (value: JSONValue, query: JSONPathQuery) =>
-    Array.from(query.lazyQuery(value), (node) => node.value);
-  const fields = queries.map((query) => {
-    const values = valuesIn(payload, query);
-    // The order of multiple matches depends on property order, so query the canonical form.
-    return values.length > 1 ? valuesIn(inCanonicalOrder(payload), query) : values;
-  });
-  if (fields.every((values) => values.every((value) => value === null))) return undefined;
-  return canonicalBytesOf(fields);
+): string | undefined {
+  let [hasValue, hasSeveral] = [false, false];
+  // Canonical JSON contains no line feeds or tabs, so these separators are unambiguous.
+  const fingerprint = fingerprintOfPieces((write) => {
+    for (const [place, query] of queries.entries()) {
+      if (place > 0) write('\t');
+      let count = 0;
+      for (const { value } of query.lazyQuery(payload)) {
+        if (count++ > 0) write('\n');
+        hasValue ||= value !== null;
+        writeValue(value, write);
+      }
+      hasSeveral ||= count > 1;
+    }
+  }, {});
+  // Stored fingerprints compare the bytes if there are several matches and a lone surrogate anywhere.
+  if (hasSeveral) writeValue(payload, () => {});
+  return hasValue ? fingerprint : undefined;
 }
 
 /**
- * Canonical JSON (RFC 8785). Errors name the location but never quote the payload.
+ * Canonical JSON (RFC 8785), or what `read` makes of its pieces. Errors name the location but never
+ * quote the payload.
  * @throws KEY_MISSING for null; MALFORMED_MESSAGE
  */
-export function canonical(value: JSONValue, place: string): Buffer {
+export function canonical(value: JSONValue, place: string, read = joined): string {
   if (value === null) throw missing(`${place} is null`);
   if (typeof value === 'string' && value.trim() === '') throw malformed(`${place} is empty`);
   try {
-    return canonicalBytesOf([[value]]);
+    return read((write) => writeValue(value, write));
   } catch {
     throw malformed(`${place} holds a lone surrogate`);
   }
