@@ -116,7 +116,7 @@ resource "terraform_data" "rules" {
     }
 
     precondition {
-      condition     = var.subscription.minimum_backoff_seconds >= 1
+      condition     = var.subscription.minimum_backoff_seconds >= 1 || alltrue([for function in local.deployed : function.max_delivery_attempts == 0])
       error_message = "subscription.minimum_backoff_seconds is 0, so a short outage would use up the delivery attempts of a message. Set it to 1 or more."
     }
 

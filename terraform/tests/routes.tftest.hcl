@@ -34,6 +34,27 @@ run "routes_with_different_filters_share_a_topic_and_a_sink" {
   }
 }
 
+run "routes_have_no_dead_letter_policy_and_need_no_backoff" {
+  command = plan
+
+  variables {
+    routes       = { billing = { topic = "orders", url = "https://billing.example.com" } }
+    subscription = { minimum_backoff_seconds = 0 }
+  }
+}
+
+run "a_dead_letter_policy_beside_a_route_needs_a_backoff" {
+  command = plan
+
+  variables {
+    sinks        = { dedup = "https://orders.example.com" }
+    routes       = { billing = { topic = "orders", url = "https://billing.example.com" } }
+    subscription = { minimum_backoff_seconds = 0 }
+  }
+
+  expect_failures = [terraform_data.rules]
+}
+
 run "without_the_relay_a_route_publishes_only_to_its_diversion_topic" {
   command = plan
 
