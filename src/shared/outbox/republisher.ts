@@ -74,6 +74,14 @@ export function createRepublisher(parts: SequencerParts) {
 
   /** A topic that fails is not tried again in this pass, and its stream goes last in the next. */
   const pass = async () => {
+    if (left.size > 0 && streams.isClosed?.()) {
+      isClosed = true;
+      log.warn(
+        { streams: left.size, reason: 'the database client is closed' },
+        'left to the relay',
+      );
+      return;
+    }
     const failed = new Set<string | undefined>();
     await forEachConcurrently(streamsAtOnce, [...left], async ([stream, own]) => {
       const topic = own.values().next().value?.topic;

@@ -78,6 +78,8 @@ export type SequenceRange = {
 export interface StreamStore<Transaction = unknown> {
   /** The store's wall clock, which decides when entries are due. */
   readonly nowMs: () => number;
+  /** Whether the database client is closed for good. A sequencer then stops its retries. */
+  isClosed?(): boolean;
   /**
    * Reads the counter and the entries for the keys, in the given order, in one snapshot.
    * @throws STORE_UNAVAILABLE; RECORD_UNREADABLE if the counter is invalid

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { Publisher } from '../../../src/shared/core/ports.ts';
+import type { Clock, Publisher } from '../../../src/shared/core/ports.ts';
 import type { StreamStore } from '../../../src/shared/outbox/store.ts';
 import { firestoreDatabases } from '../../support/databases/firestore-databases.ts';
 import { draft, sequencing, upTo } from '../../support/setups/emulator-sequencing.ts';
@@ -58,6 +58,38 @@ describe.each(['outbox', 'compact'] as const)('a sequencer in mode %s, without a
     await close();
     expect(numbers()).toEqual(upTo(130));
   });
+});
+
+test('the retries end with the database client, and the message stays for a relay', async () => {
+  const { sequencer, failing, numbers, client, streams, leases } = setUp();
+  const db = client();
+  const timers = new Set<unknown>();
+  const clock: Clock = {
+    ...system.clock,
+    after(ms, callback) {
+      const cancel = system.clock.after(ms, () => {
+        timers.delete(cancel);
+        callback();
+      });
+      timers.add(cancel);
+      return () => {
+        timers.delete(cancel);
+        cancel();
+      };
+    },
+  };
+  const first = sequencer({ streams: streams(db), system: { ...system, clock } });
+  failing.set('t', down);
+  await first.publish(draft('a'));
+  await first.flush();
+  await db.terminate();
+  expect(timers.size).toBe(1);
+  await system.time.advance(60_000);
+  expect(timers.size).toBe(0);
+  await expect(first.close()).rejects.toMatchObject({ code: 'SERVICE_UNAVAILABLE' });
+  failing.clear();
+  await sequencer({ leases }).flush('s');
+  expect(numbers()).toEqual([1]);
 });
 
 test('a message that a relay has published is not published again', async () => {

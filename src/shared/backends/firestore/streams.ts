@@ -27,7 +27,7 @@ import { carriedDueAt, carriedFields, carriedIn, mayBeCarried } from './carried.
 import { createContention } from './contention.ts';
 import { watchingField } from './due-order.ts';
 import { unlessConflict, withStoreErrors } from './errors.ts';
-import { withWorkarounds } from './internals.ts';
+import { isTerminated, withWorkarounds } from './internals.ts';
 import { rejectedEntries } from './outbox-states.ts';
 import { runQuery } from './queries.ts';
 import {
@@ -158,6 +158,7 @@ export function firestoreStreamStore(
 
   return {
     nowMs: storeMs,
+    isClosed: () => isTerminated(db),
 
     look: async (stream, group) =>
       lookOf(await asked(() => calls.read(refsOf(stream, group))), group),

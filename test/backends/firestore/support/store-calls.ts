@@ -189,6 +189,7 @@ export const reads = (store: Store<Transaction>): Calls => ({
   }),
   ...callsOf('streams', store.streams, {
     nowMs: [],
+    isClosed: [],
     look: [stream, [{ key: 'k0' }]],
     find: [stream, epoch, 3],
     history: [{ stream, epoch, from: 1, to: 9 }, limit],
