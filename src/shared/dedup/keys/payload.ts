@@ -1,18 +1,44 @@
-import canonicalize from 'canonicalize';
-import { compile, type JSONPathQuery, type JSONValue } from 'json-p3';
+import { JSONPathEnvironment, type JSONPathQuery, type JSONValue, jsonpath } from 'json-p3';
 import { attempted, invalid, malformed, ToolkitError, textOf } from '../../core/errors.ts';
 import { describeType } from '../../core/guards.ts';
-import { isNestedDeeper } from '../../core/json.ts';
 import { checkedKey, type Message } from '../../core/message.ts';
+import { fingerprintOfPieces, joined, parsed, writeValue } from './canonical.ts';
 
 export const missing = (message: string): ToolkitError => new ToolkitError('KEY_MISSING', message);
+
+const isIndex = (name: string): boolean =>
+  name === String(Number(name) >>> 0) && name !== '4294967295';
+
+/**
+ * The order of several matches must not depend on the publisher. This visits properties as if the
+ * canonical form had been parsed: array indexes first, as in every object, and then the sorted rest.
+ */
+const environment = Object.assign(new JSONPathEnvironment(), {
+  *entries(object: Members) {
+    const names = Object.keys(object);
+    const others = names.splice(names.findLastIndex(isIndex) + 1).sort();
+    for (const name of names.concat(others)) yield [name, object[name]];
+  },
+});
+
+/** Even `lazyQuery` collects all matches of a selector, at over 100 bytes each. */
+function withLazySelectors(query: JSONPathQuery): JSONPathQuery {
+  for (const selector of query.segments.flatMap(({ selectors }) => selectors)) {
+    Object.assign(selector, { resolve: selector.lazyResolve });
+    if (!(selector instanceof jsonpath.selectors.FilterSelector)) continue;
+    // The queries inside a filter stay eager. They throw for a huge result, where lazy ones collect it.
+    const evaluate = selector.expression.evaluate.bind(selector.expression);
+    selector.expression.evaluate = (context) => evaluate({ ...context, lazy: false });
+  }
+  return query;
+}
 
 /** @throws INVALID_SETTINGS */
 export function compiled(path: string): JSONPathQuery {
   if (typeof path !== 'string')
     throw invalid(`a JSONPath must be a string such as $.id, not ${describeType(path)}`);
   try {
-    return compile(path);
+    return withLazySelectors(environment.compile(path));
   } catch (error) {
     throw invalid(
       `the JSONPath ${JSON.stringify(path)} cannot be read: ${textOf(error)}; write a path such as $.id`,
@@ -43,40 +69,44 @@ export function valueAt(query: JSONPathQuery, path: string, payload: JSONValue):
 }
 
 /**
- * A canonical string of all values at the given paths, or `undefined` if there are no non-null
- * matches.
+ * The fingerprint of the canonical form of all values at the given paths, or `undefined` if there
+ * are no non-null matches.
  * @throws if a value cannot be read or serialized
  */
-export function canonicalFieldsOf(
+export function fieldsFingerprintOf(
   queries: readonly JSONPathQuery[],
   payload: JSONValue,
 ): string | undefined {
-  const valuesIn = (value: JSONValue, query: JSONPathQuery) =>
-    Array.from(query.lazyQuery(value), (node) => node.value);
-  const fields = queries.map((query) => {
-    const values = valuesIn(payload, query);
-    // The order of multiple matches depends on property order, so query the canonical form.
-    return values.length > 1 ? valuesIn(JSON.parse(written(payload)), query) : values;
-  });
-  if (fields.every((values) => values.every((value) => value === null))) return undefined;
+  let [hasValue, hasSeveral] = [false, false];
   // Canonical JSON contains no line feeds or tabs, so these separators are unambiguous.
-  return fields.map((values) => values.map(written).join('\n')).join('\t');
+  const fingerprint = fingerprintOfPieces((write) => {
+    for (const [place, query] of queries.entries()) {
+      if (place > 0) write('\t');
+      let count = 0;
+      for (const { value } of query.lazyQuery(payload)) {
+        if (count++ > 0) write('\n');
+        hasValue ||= value !== null;
+        writeValue(value, write);
+      }
+      hasSeveral ||= count > 1;
+    }
+  }, {});
+  // Stored fingerprints compare the bytes if there are several matches and a lone surrogate anywhere.
+  if (hasSeveral) writeValue(payload, () => {});
+  return hasValue ? fingerprint : undefined;
 }
 
-/** Serialises a value as canonical JSON (RFC 8785). @throws for a lone surrogate */
-const written = (value: JSONValue): string => canonicalize(value) ?? '';
-
 /**
- * Canonical JSON (RFC 8785). Errors name the location but never quote the payload.
+ * Canonical JSON (RFC 8785), or what `read` makes of its pieces. Errors name the location but never
+ * quote the payload.
  * @throws KEY_MISSING for null; MALFORMED_MESSAGE
  */
-export function canonical(value: JSONValue, place: string): string {
+export function canonical(value: JSONValue, place: string, read = joined): string {
   if (value === null) throw missing(`${place} is null`);
   if (typeof value === 'string' && value.trim() === '') throw malformed(`${place} is empty`);
   try {
-    return written(value);
+    return read((write) => writeValue(value, write));
   } catch {
-    // A lone surrogate is the only parsed JSON value that canonicalisation rejects.
     throw malformed(`${place} holds a lone surrogate`);
   }
 }
@@ -88,67 +118,6 @@ export function canonical(value: JSONValue, place: string): string {
 export function keyPart(value: string, what: string): string {
   checkedKey(value, what);
   return value;
-}
-
-const utf8 = new TextDecoder('utf-8', { fatal: true });
-
-/**
- * Parses the payload, turning numbers that a double cannot represent into strings. RFC 8785
- * supports only doubles, so 9007199254740993 and …992 would otherwise give the same key. Rejecting
- * them would exclude common 64-bit ids, and a custom serializer would mean giving up
- * `canonicalize`, the reference implementation.
- * @throws MALFORMED_MESSAGE
- */
-export function parsed(data: Uint8Array): JSONValue {
-  let text: string;
-  try {
-    text = utf8.decode(data);
-  } catch {
-    throw malformed('the payload is not UTF-8');
-  }
-  if (isNestedDeeper(text, levels))
-    throw malformed(`the payload is nested more than ${levels} levels deep`);
-  try {
-    return mayNeedMarks.test(text) ? JSON.parse(text, marked) : JSON.parse(text);
-  } catch {
-    // The original error message quotes the payload.
-    throw malformed('the payload is not JSON');
-  }
-}
-
-/** The reviver and the canonical form are recursive. */
-const levels = 500;
-
-/**
- * Prefixes numbers that a double cannot represent. It is doubled at the start of a string, so that
- * the two never collide.
- */
-const mark = '\0';
-/**
- * Matches JSON that may need the reviver, which makes parsing five times slower. Numbers of up to
- * fifteen digits fit a double.
- */
-const mayNeedMarks = /[\d.]{16}|\d[eE]|\\u0000/;
-
-function marked(_name: string, value: unknown, context?: { readonly source?: string }): unknown {
-  if (typeof value === 'string' && value.startsWith(mark)) return mark + value;
-  if (typeof value !== 'number') return value;
-  const exact = decimal(context?.source ?? String(value));
-  return exact === decimal(String(value)) ? value : mark + exact;
-}
-
-/** Normalizes a number literal: `1.50` and `15e-1` both become `15e-1`. */
-function decimal(source: string): string {
-  const [, sign, whole, fraction = '', power = 0] =
-    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(source) ?? [];
-  if (whole === undefined) return source;
-  const digits = (whole + fraction).replace(/^0+/, '');
-  if (digits === '') return '0';
-  // Trims trailing zeros in a loop, because the pattern /0+$/ takes quadratic time.
-  let end = digits.length;
-  while (digits[end - 1] === '0') end--;
-  const exponent = Number(power) - fraction.length + digits.length - end;
-  return Number.isSafeInteger(exponent) ? `${sign}${digits.slice(0, end)}e${exponent}` : source;
 }
 
 type EventIdentity = { readonly source: string; readonly id: string };
