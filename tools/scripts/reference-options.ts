@@ -89,6 +89,7 @@ const calls: readonly Call[] = [
       'batch.size': code(batch.size),
       'batch.waitMs': code(batch.waitMs),
       'rate.perSecond': 'required',
+      'rate.shared': code('false'),
       'dedup.leaseMs': `${code(dedupOptions.leaseMs.default)}, or the ack deadline if longer`,
       'dedup.ttlSeconds': `${code(dedupOptions.ttlSeconds.default)}, or longer to cover the message retention`,
       'fifo.holdMs': `${code(presets.connect.defaults.FIFO_HOLD_MS)}; \`0\` in \`receive\``,
@@ -99,7 +100,9 @@ const calls: readonly Call[] = [
     descriptions: {
       batch:
         'Passes several messages to each handler call ([batches](../workers.md#handle-batches)).',
-      'rate.perSecond': 'The maximum number of handler calls that this process starts per second.',
+      'rate.perSecond': 'The maximum number of handler calls that start per second.',
+      'rate.shared':
+        'Whether the limit applies to [all workers together](../workers.md#limit-the-rate), instead of to each process.',
       'fifo.startAt':
         "The sequence number at which the consumer starts a stream that it has not seen before, or `'firstSeen'`.",
     },

@@ -53,7 +53,7 @@ export const metrics = {
   'ptk.dedup.given_up': {
     kind: 'counter',
     about:
-      'Handlers that exceeded their maximum run time, by default one day (one hour in a deployed function)',
+      'Handlers of a deployed function or of the low-level API that exceeded their maximum run time',
   },
   'ptk.dedup.record_lost': {
     kind: 'counter',
@@ -129,7 +129,8 @@ export const metrics = {
   },
   'ptk.pull.extension_ended': {
     kind: 'counter',
-    about: 'Deliveries whose ack deadline could no longer be extended, by `why`: time, refused',
+    about:
+      'Deliveries whose ack deadline could no longer be extended, by `why`: refused, time (only with `startPull`)',
   },
   'ptk.pull.ack_failed': {
     kind: 'counter',
