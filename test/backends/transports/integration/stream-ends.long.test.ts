@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startEmulator } from '../../../../src/emulator/server.ts';
 import { connect } from '../../../../src/entry/index.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
-import { patient } from '../../../support/time/patient-system.ts';
+import { hangMs } from '../../../support/time/until.ts';
 
 const name = 'projects/shop/subscriptions/jobs';
 
@@ -60,24 +60,26 @@ describe.each([
     const worker = await busyWorker(Client, isExactlyOnce);
     const { pubsub } = worker.emulator;
     await worker.publish(10);
-    await vi.waitFor(() => expect(worker.started).toHaveLength(10), patient);
+    await vi.waitFor(() => expect(worker.started).toHaveLength(10), { timeout: hangMs });
     pubsub.endStreams();
-    await vi.waitFor(() => expect(pubsub.openStreams()).toEqual([name]), patient);
+    await vi.waitFor(() => expect(pubsub.openStreams()).toEqual([name]), { timeout: hangMs });
     await worker.publish(90);
-    await vi.waitFor(() => expect(worker.received()).toBeGreaterThanOrEqual(24), patient);
+    await vi.waitFor(() => expect(worker.received()).toBeGreaterThanOrEqual(24), {
+      timeout: hangMs,
+    });
     expect(worker.deliveries()).toBe(24);
 
     pubsub.endStreams();
     worker.finish();
-    await vi.waitFor(() => expect(pubsub.backlog(name)).toBe(0), patient);
+    await vi.waitFor(() => expect(pubsub.backlog(name)).toBe(0), { timeout: hangMs });
     expect([worker.started.length, worker.deliveries()]).toEqual([100, 100]);
   });
 
   test('a full worker reads the replacement of an expired delivery, and so extends it', async () => {
     const worker = await busyWorker(Client, isExactlyOnce);
     await worker.publish(30);
-    await vi.waitFor(() => expect(worker.received()).toBe(24), patient);
+    await vi.waitFor(() => expect(worker.received()).toBe(24), { timeout: hangMs });
     await worker.expireOne();
-    await vi.waitFor(() => expect(worker.received()).toBe(25), patient);
+    await vi.waitFor(() => expect(worker.received()).toBe(25), { timeout: hangMs });
   });
 });
