@@ -87,8 +87,8 @@ export const isOverfull = (held: Unacked, limits: Unacked): boolean =>
 
 /** A stream that can still bring messages. */
 export interface LiveStream {
-  /** The most messages that Pub/Sub leaves unacked on it. */
-  readonly limit: number;
+  /** The most that Pub/Sub leaves unacked on it. */
+  readonly limits: Unacked;
   readonly held: Unacked;
 }
 
@@ -107,10 +107,12 @@ export function decideNextStream(
   const placesOf = (messages: number, bytes: number) => Math.max(messages, bytes / bytesEach);
   let { messages, bytes } = held;
   let promised = 0;
-  for (const stream of streams) {
-    messages -= stream.held.messages;
-    bytes -= stream.held.bytes;
-    promised += Math.max(stream.limit, placesOf(stream.held.messages, stream.held.bytes));
+  for (const { limits, held: own } of streams) {
+    messages -= own.messages;
+    bytes -= own.bytes;
+    // A stream of a smaller window has more bytes for each place, and may have them in transit.
+    const likelyBytes = Math.min(limits.bytes, (own.bytes / (own.messages || 1)) * limits.messages);
+    promised += placesOf(Math.max(limits.messages, own.messages), Math.max(likelyBytes, own.bytes));
   }
   // Protection: the deliveries of an ended stream count towards the window.
   const ofEndedStreams = placesOf(messages, bytes);

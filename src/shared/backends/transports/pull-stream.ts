@@ -99,7 +99,7 @@ export function openStream(
     };
   };
   const stream: PullStream = {
-    limit: limits?.messages ?? 0,
+    limits: limits ?? { messages: 0, bytes: 0 },
     held,
     state: () => state,
     count(change) {
