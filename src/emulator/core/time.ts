@@ -1,5 +1,9 @@
 import { performance as loop } from 'node:perf_hooks';
-import { setImmediate as nextTurn } from 'node:timers';
+import {
+  clearTimeout as clearRealTimer,
+  setImmediate as nextTurn,
+  setTimeout as setRealTimer,
+} from 'node:timers';
 import type { Clock } from '../../shared/core/ports.ts';
 import { stepMsOf, timerMsOf } from './time-values.ts';
 import { timerHeap } from './timer-heap.ts';
@@ -73,6 +77,16 @@ export function afterTurns(count: number, run: () => void): void {
   if (count === 0) run();
   else nextTurn(afterTurns, count - 1, run);
 }
+
+export type Timers = Pick<Clock, 'after'>;
+
+/** Real timers that do not keep the process alive, and that a test's fake timers do not fire. */
+export const backgroundTimers: Timers = {
+  after(delayMs, run) {
+    const timer = setRealTimer(run, delayMs).unref();
+    return () => clearRealTimer(timer);
+  },
+};
 
 /** A real monotonic clock, even under manual time, for measuring what real processes do. */
 export const realMonotonicMs = (): number => performance.now();

@@ -11,6 +11,7 @@ import {
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
 import type { Part } from '../core/paging.ts';
+import { backgroundTimers, isManual } from '../core/time.ts';
 import { createRest } from '../rest/rest.ts';
 import { createAdminQuota } from './admin-quota.ts';
 import type { BacklogMessage, Flow } from './backlog.ts';
@@ -22,6 +23,7 @@ import { schemaMethods } from './schema-methods.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { snapshotMethods } from './snapshot-methods.ts';
 import { createState, findResource, inspected } from './state.ts';
+import { createLifetimes } from './stream-lifetime.ts';
 import { openStream, type PullStream, streamsEnded } from './streaming.ts';
 import { subscriberMethods } from './subscriber-methods.ts';
 import type { TopicSettings } from './topic-settings.ts';
@@ -115,6 +117,7 @@ export function createPubsubEmulator(
     keyBatch: ordering === 'strict' ? 1 : Number.POSITIVE_INFINITY,
   });
   const { subscriptions } = state;
+  const limitLifetime = isManual(parts.time) ? undefined : createLifetimes(backgroundTimers);
   const publisher = publisherMethods(state);
   const pullable = (name: string) => {
     const found = state.find(name);
@@ -139,7 +142,8 @@ export function createPubsubEmulator(
   const emulator: PubsubEmulator = {
     register(server) {
       const protos = readProtos('@google-cloud/pubsub');
-      const StreamingPull = (call: PullStream) => openStream(call, { ...parts, find: pullable });
+      const StreamingPull = (call: PullStream) =>
+        openStream(call, { ...parts, limitLifetime, find: pullable });
       const subscriber = {
         ...subscriberMethods(state, parts, exactlyOnce),
         ...snapshotMethods(state),

@@ -12,6 +12,7 @@ import type { Backlog } from './backlog.ts';
 import type { Consumer } from './delivery.ts';
 import { createHeldAnswers } from './head-start.ts';
 import { checkMade } from './serials.ts';
+import type { LimitLifetime } from './stream-lifetime.ts';
 import type { Source } from './subscription.ts';
 
 export type StreamingPullRequest = {
@@ -26,7 +27,11 @@ export type StreamingPullRequest = {
 };
 
 export type PullStream = ServerDuplexStream<StreamingPullRequest, object>;
-export type StreamParts = CallParts & { readonly find: (subscription: string) => Source };
+export type StreamParts = CallParts & {
+  readonly find: (subscription: string) => Source;
+  /** Absent if streams stay open. */
+  readonly limitLifetime: LimitLifetime | undefined;
+};
 
 const rpc = 'Subscriber.StreamingPull';
 
@@ -74,7 +79,7 @@ export function openStream(call: PullStream, parts: StreamParts): void {
 }
 
 type OpenStream = { start(): void; proceed(request: StreamingPullRequest): void; close(): void };
-type OpenParts = CallParts & { readonly source: Source; readonly end: (error: unknown) => void };
+type OpenParts = StreamParts & { readonly source: Source; readonly end: (error: unknown) => void };
 
 function createStream(call: PullStream, first: StreamingPullRequest, parts: OpenParts): OpenStream {
   const { source, end, faults } = parts;
@@ -92,6 +97,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
   const answersKeepAlive = Number(first.protocolVersion) >= 1;
   let isOver = false;
   let detach = () => {};
+  let cancelEnd = () => {};
 
   const answer = (more: object) => {
     if (isOver) return;
@@ -145,6 +151,14 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
       if (isOver) return;
       detach = backlog.attach(consumer);
       calls.add(openCall);
+      if (!parts.limitLifetime) return;
+      cancelEnd = parts.limitLifetime({
+        stopSending() {
+          detach();
+          answers.flush();
+        },
+        end: () => end(streamsEnded),
+      });
     },
     proceed(request) {
       validateFollowUpRequest(request);
@@ -155,6 +169,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     },
     close() {
       isOver = true;
+      cancelEnd();
       answers.flush();
       detach();
       calls.delete(openCall);

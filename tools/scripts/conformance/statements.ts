@@ -35,7 +35,7 @@ const texts: Readonly<Record<number, string>> = {
   22: 'A stream with `max_outstanding_messages` 1 never has two outstanding; raising it later is INVALID_ARGUMENT.',
   23: '7 messages and 2 streams: at most 7 outstanding on each.',
   24: '`max_outstanding_bytes` holds; a single message above it is still delivered, alone.',
-  25: 'The server closes streams with UNAVAILABLE; the subscriber continues, without an `error` event.',
+  25: 'The server closes each stream with UNAVAILABLE after 60 to 90 s, behind the messages that it has sent; the subscriber continues, without an `error` event.',
   26: 'StreamingPull on a missing subscription is NOT_FOUND, and the client emits `error`.',
   27: 'Deleting a subscription ends its streams with NOT_FOUND, not OK.',
   28: 'After `forceShutdown()` and a restart on the same port the subscriber reconnects by itself.',
