@@ -66,6 +66,7 @@ export function createStage(plan: Troubles, isTold: boolean) {
         library,
         time,
         dice: diceOf(name),
+        diceOf: (part) => diceOf(`${part} of ${name}`),
         skewMs,
         trouble: callTrouble,
         isDown,

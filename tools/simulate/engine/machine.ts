@@ -24,6 +24,8 @@ export type Machine = {
   readonly name: string;
   readonly library: Library;
   readonly system: System;
+  /** Random numbers for one part of the machine, which leave all its other draws as they are. */
+  diceOf(part: string): Dice;
   isAlive(): boolean;
   /** Alive and not frozen. */
   isRunning(): boolean;
@@ -73,6 +75,8 @@ export type MachineParts = {
   readonly library: Library;
   readonly time: VirtualTime;
   readonly dice: Dice;
+  /** By default, every part of the machine draws from `dice`. */
+  readonly diceOf?: Machine['diceOf'];
   /** How far the machine's clock is ahead. */
   readonly skewMs: number;
   readonly trouble: () => CallTrouble;
@@ -108,6 +112,7 @@ export function createMachine({
   library,
   time,
   dice,
+  diceOf = () => dice,
   skewMs,
   trouble,
   isDown,
@@ -225,6 +230,7 @@ export function createMachine({
     name,
     library,
     system: { clock, randomId: () => `${name}-${++ids}`, random: () => dice.next() },
+    diceOf,
     isAlive: () => !isDead,
     isRunning: () => !isDead && time.nowMs() >= frozenUntilMs,
     killed: killed.promise,

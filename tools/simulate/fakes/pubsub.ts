@@ -8,6 +8,8 @@ import type { VirtualTime } from '../engine/virtual-time.ts';
 import { createFlowControl } from './pubsub-flow-control.ts';
 import { createOrderedDelivery } from './pubsub-ordering.ts';
 
+export type Answer = (kind: 'ack' | 'nack', reason: string | undefined) => void;
+
 /** A streaming pull or a push endpoint on one machine. */
 export type Receiver = {
   readonly machine: Machine;
@@ -15,10 +17,14 @@ export type Receiver = {
   readonly extendsForMs?: number;
   /** The most unacked messages that the receiver gets from a subscription with `hasFlowControl`. */
   readonly maxMessages?: number | undefined;
-  receive(
-    message: Message,
-    answer: (kind: 'ack' | 'nack', reason: string | undefined) => void,
-  ): void;
+  /** After this time the broker sends the receiver nothing more, and calls `onEnd`. */
+  readonly lifetimeMs?: number | undefined;
+  onEnd?(): void;
+  /** Called when a message leaves the broker. */
+  onSend?(): void;
+  /** Whether a message has arrived, but nothing has read it or extends its ack deadline. */
+  isUnread?(message: Message): boolean;
+  receive(message: Message, answer: Answer): void;
 };
 
 export type BrokerTrouble = {
@@ -36,7 +42,11 @@ export interface Delivery {
   readonly machine: Machine;
   readonly beganAtMs: number;
   /** Absent while the broker waits for an ack or nack. */
-  end?: { readonly kind: 'ack' | 'nack' | 'expiry'; readonly atMs: number };
+  end?: {
+    readonly kind: 'ack' | 'nack' | 'expiry';
+    readonly atMs: number;
+    readonly isUnread?: boolean;
+  };
 }
 
 export interface DoublingBackOff {
@@ -108,9 +118,13 @@ export type Broker = {
   metadataOf(subscription: string): SubscriptionMetadata;
   /**
    * Adds a receiver to a subscription, for as long as the receiver's machine is alive.
+   * @param replaces an ended receiver. The new one takes its place in the order, so that the end of
+   * a stream does not change which machines get later messages
    * @returns a function that detaches the receiver
    */
-  attach(subscription: string, receiver: Receiver): () => void;
+  attach(subscription: string, receiver: Receiver, replaces?: Receiver): () => void;
+  /** The times at which the broker has ended a stream. */
+  readonly streamEndsMs: readonly number[];
   /** Delivers the messages from this time on again, and acks the earlier ones. */
   seek(subscription: string, fromMs?: number): void;
   /** The messages that a subscription has yet to deliver, or whose ack it awaits. */
@@ -156,6 +170,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   let subscriptions: Subscription[] = [];
   const log: Published[] = [];
   let attached: { readonly subscription: string; readonly receiver: Receiver }[] = [];
+  const ended = new Set<Receiver>();
+  const streamEndsMs: number[] = [];
   const forwarded: Published[] = [];
   const deliveries: Delivery[] = [];
   const unacked = new Set<Taken>();
@@ -168,7 +184,8 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
   const receiversOf = ({ name }: Subscription): Receiver[] =>
     attached
       .filter((one) => one.subscription === name && one.receiver.machine.isAlive())
-      .map(({ receiver }) => receiver);
+      .map(({ receiver }) => receiver)
+      .filter((receiver) => !ended.has(receiver));
   const receiverOf = (subscription: Subscription): Receiver | undefined => {
     const alive = receiversOf(subscription);
     return alive[dice.below(alive.length)];
@@ -199,6 +216,7 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     taken.attempts += 1;
     const delivery: Delivery = { key, machine, beganAtMs: time.nowMs() };
     deliveries.push(delivery);
+    receiver.onSend?.();
     const message: Message = {
       deliveryAttempt: subscription.hidesAttempts ? undefined : taken.attempts,
       subscription: subscription.name,
@@ -211,14 +229,16 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     const extendedUntilMs = time.nowMs() + extendsForMs;
     let isExpired = false;
     const atDeadline = () => {
-      const isExtending = time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
+      const isUnread = receiver.isUnread?.(message) ?? false;
+      const isExtending =
+        !isUnread && time.nowMs() < extendedUntilMs && machine.isRunning() && !isDown();
       isExpired = !isExtending || dice.strikes('extension lost', trouble().lostAck);
-      if (isExpired) delivery.end = { kind: 'expiry', atMs: time.nowMs() };
+      if (isExpired) delivery.end = { kind: 'expiry', atMs: time.nowMs(), isUnread };
       if (isExpired) onEnd(false);
       else cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
     };
     let cancel = time.at(time.nowMs() + subscription.ackDeadlineMs, atDeadline);
-    const answer: Parameters<Receiver['receive']>[1] = (kind, reason) => {
+    const answer: Answer = (kind, reason) => {
       if (!machine.isAlive()) return;
       const route = extendsForMs > 0 ? 'pull' : 'push';
       tell(
@@ -363,14 +383,27 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
           : {},
       };
     },
-    attach(subscription, receiver) {
+    attach(subscription, receiver, replaces) {
       const added = { subscription, receiver };
-      attached = [...attached.filter((one) => one.receiver.machine.isAlive()), added];
+      const alive = attached.filter((one) => one.receiver.machine.isAlive());
+      const place = alive.findIndex((one) => one.receiver === replaces);
+      attached = place === -1 ? [...alive, added] : alive.with(place, added);
+      const { machine, lifetimeMs } = receiver;
+      const end = () => {
+        if (!machine.isAlive()) return;
+        tell(() => `Pub/Sub ends a stream of ${machine.name} from ${basename(subscription)}`);
+        ended.add(receiver);
+        streamEndsMs.push(time.nowMs());
+        receiver.onEnd?.();
+      };
+      const cancelEnd = lifetimeMs === undefined ? undefined : time.after(lifetimeMs, end);
       flowControl.send();
       return () => {
+        cancelEnd?.();
         attached = attached.filter((one) => one !== added);
       };
     },
+    streamEndsMs,
     backlogOf: (name) => unackedIn(name).map(({ published }) => published),
     backlogStartMs: (name) =>
       Math.min(time.nowMs(), ...unackedIn(name).map(({ published }) => published.publishTimeMs)),

@@ -6,11 +6,11 @@ import type { Machine } from '../engine/machine.ts';
 import type { Queue } from '../fakes/cloud-tasks.ts';
 import { type Connection, type Documents, documentsClient } from '../fakes/firestore.ts';
 import type { Broker } from '../fakes/pubsub.ts';
-import { streamingPull } from '../fakes/pubsub-pull.ts';
+import { type ClientSettings, pubsubClient } from '../fakes/pubsub-pull.ts';
 import type { SimulatedRedis } from '../fakes/redis.ts';
 
 /** The simulated services, which all machines of a run share. */
-export type Services = {
+export type Services = ClientSettings & {
   readonly documents: Documents;
   readonly redis: SimulatedRedis;
   readonly broker: Broker;
@@ -19,8 +19,6 @@ export type Services = {
   readonly queue: Pick<Queue, 'schedulerFor'>;
   /** Absent for an account that may create no subscription. */
   readonly createSubscription?: (name: string) => void;
-  /** The client's default limit on unacked messages; without it there is no limit. */
-  readonly flowControl?: number;
   /** Limits the transactions of the machine's handlers, as a Postgres pool does. */
   readonly connections?: number | undefined;
   /** Replaces the machine's own calls to Firestore, so that only the database can be down. */
@@ -70,6 +68,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
     output[level]({ ...fields }, text);
   };
   const reasonFor = (messageId: string) => reasons.get(messageId);
+  const subscriptionOf = pubsubClient({ ...services, machine, reasonFor });
 
   const ports: Ports<Transaction> = {
     system,
@@ -89,7 +88,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
           call(`a look-up of ${name}`, () => [services.broker.metadataOf(name)] as const),
       }),
       async pull(name) {
-        const open = () => streamingPull(services.broker, name, machine, reasonFor, flowControl);
+        const open = () => subscriptionOf(name);
         return { subscription: open(), system, ...(flowControl && { extraStream: open }) };
       },
       backlogStartMs: (name) =>

@@ -242,6 +242,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     time.nowMs() + (plan.release && !plan.setup.hasQueue ? cleanupMs : longestBackOffMs);
   while (all('ptk-retries').length > 0 && time.nowMs() < untilMs)
     await time.runUntil(time.nowMs() + minute);
+  // A process is not at rest while it replaces a stream.
+  const replacingMs = 3_000;
+  while (time.nowMs() < (broker.streamEndsMs.at(-1) ?? 0) + replacingMs)
+    await time.runUntil(time.nowMs() + replacingMs);
 
   const streams = Map.groupBy(all<Entry>('ptk-outbox'), ({ stream }) => stream);
   streams.delete('');
