@@ -174,3 +174,33 @@ export const retriesOnOneConnection: Plan = {
   ],
   setup: { ...withoutPolicy, aim: 'retries', concurrency: 5, transaction: true, connections: 1 },
 };
+
+const jobs = (minutes: readonly number[]): Item[] =>
+  minutes.map((length, index) => ({
+    id: `l${index + 1}`,
+    atMs: 5_000 + index * 100,
+    behaviour: 'long',
+    takesMs: length * 60_000,
+  }));
+
+/** A job of 70 minutes has the only slot, while streams end and further messages arrive. */
+export const longJobs: Plan = {
+  ...oneWorker,
+  seed: 9_000_000_027,
+  troubledMs: 300_000,
+  items: [...jobs([70, 20]), ...times(30, (n) => slow(`q${n}`, n <= 15 ? 10_000 : 120_000))],
+  setup: {
+    ...underPolicy,
+    aim: 'long runs',
+    concurrency: 1,
+    timeoutMs: 'default',
+    doublingBackOff,
+  },
+};
+
+/** The jobs of a stream wait behind one of 70 minutes. */
+export const longJobsInStream: Plan = {
+  ...longJobs,
+  items: jobs([70, 35, 35]).map((item) => ({ ...item, stream: 'l' })),
+  setup: { ...longJobs.setup, concurrency: 2, timeoutMs: 3 * 3_600_000 },
+};

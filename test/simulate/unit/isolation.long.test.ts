@@ -2,12 +2,19 @@
 import { describe, expect, test } from 'vitest';
 import { promises } from '../../../tools/simulate/scenarios/isolation/guarantees.ts';
 import { checkHealthyWaits } from '../../../tools/simulate/scenarios/isolation/healthy-waits.ts';
+import {
+  checkHeldMessages,
+  checkStreamEnds,
+} from '../../../tools/simulate/scenarios/isolation/held-messages.ts';
 import { checkNewWorkers } from '../../../tools/simulate/scenarios/isolation/idle-workers.ts';
+import { checkLongRuns } from '../../../tools/simulate/scenarios/isolation/long-runs.ts';
 import { simulate } from '../../../tools/simulate/scenarios/isolation/run.ts';
 import { checkUnseenDeadLetters } from '../../../tools/simulate/scenarios/isolation/unseen-dead-letters.ts';
 import {
   killBeforeBatch,
   killsBehindOrderingKey,
+  longJobs,
+  longJobsInStream,
   oneSlotAndLongBacklog,
   oneSlotAndQuickHandler,
   replacementsInOutage,
@@ -43,5 +50,20 @@ describe.for([
   test(`version 0.6.0 ${fault}`, async () => {
     const outcome = await simulate({ ...plan, earlier: { release: '0.6.0', untilMs: Infinity } });
     expect(checkFault(outcome).broken).not.toEqual([]);
+  });
+});
+
+describe.for([
+  ['plain messages', longJobs, [checkHeldMessages, checkStreamEnds, checkLongRuns]],
+  ['a stream', longJobsInStream, [checkStreamEnds, checkLongRuns]],
+] as const)('with handlers that run for hours on %s', ([, plan, checks]) => {
+  test('every guarantee of isolation holds', async () => {
+    const outcome = await simulate(plan);
+    expect(promises.flatMap(({ check }) => check(outcome).broken)).toEqual([]);
+  });
+
+  test('version 0.7.0 aborts a handler and loses deliveries', async () => {
+    const outcome = await simulate({ ...plan, earlier: { release: '0.7.0', untilMs: Infinity } });
+    for (const check of checks) expect(check(outcome).broken).not.toEqual([]);
   });
 });

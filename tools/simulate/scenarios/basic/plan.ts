@@ -121,7 +121,7 @@ export type Troubles = {
    */
   readonly release?: MixedRelease | undefined;
   /** Every process that starts before `untilMs` runs this release. */
-  readonly earlier?: { readonly release: EarlierRelease; readonly untilMs: number };
+  readonly earlier?: { readonly release: EarlierRelease | MixedRelease; readonly untilMs: number };
 };
 
 /** All planned events of a run of this scenario, so that the run can be repeated and minimized. */

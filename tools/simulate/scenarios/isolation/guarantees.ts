@@ -8,9 +8,11 @@ import {
 } from '../../checks/guarantee.ts';
 import { checkCrashCosts } from './crash-costs.ts';
 import { checkHealthyWaits } from './healthy-waits.ts';
+import { checkHeldMessages, checkStreamEnds } from './held-messages.ts';
 import { meetsOutage, neverMs, runsOf, spanOf, waitsForOperator } from './history.ts';
 import { checkNewWorkers, checkRunningWorkers } from './idle-workers.ts';
 import { checkKeptDeliveries } from './kept-deliveries.ts';
+import { checkLongRuns } from './long-runs.ts';
 import type { Outcome, Run } from './outcome.ts';
 import { type Item, slotsOf } from './plan.ts';
 import { checkUnseenDeadLetters } from './unseen-dead-letters.ts';
@@ -107,6 +109,18 @@ export const promises: readonly SimulatedPromise<Outcome>[] = [
   {
     row: 'Every crash costs a message at most the lease and five seconds',
     check: checkCrashCosts,
+  },
+  {
+    row: 'A pull worker holds no more messages than its flow control allows',
+    check: checkHeldMessages,
+  },
+  {
+    row: 'The end of a streaming pull uses no delivery attempt',
+    check: checkStreamEnds,
+  },
+  {
+    row: 'A healthy handler may run for hours',
+    check: checkLongRuns,
   },
   {
     row: 'A backlog that has waited is handled once and in order',

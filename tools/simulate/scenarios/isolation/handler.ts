@@ -19,12 +19,13 @@ export type BatchHandler = (
 type Act = Exclude<Behaviour, 'failsOnce' | 'failsThenHangs'>;
 
 function durationMsOf(act: Act | undefined, item: Item | undefined): number {
-  if (act === 'slow') return item?.takesMs ?? defaultCallMs;
+  if (act === 'slow' || act === 'long') return item?.takesMs ?? defaultCallMs;
   if (act === 'interrupted') return 3_000;
   return act === 'hangs' ? 2 * timeoutMs : 0;
 }
 
 function actOf({ items, runs, isTroubled }: World, id: string): Act {
+  if (items.get(id)?.behaviour === 'long') return 'long';
   const { behaviour = 'healthy', kills = 0 } = (isTroubled() && items.get(id)) || {};
   if (behaviour === 'healthy' || behaviour === 'slow') return behaviour;
   const earlier = runs.filter((run) => run.id === id);
@@ -60,11 +61,17 @@ export function handlerOf(world: World, machine: Machine, place: number): BatchH
       throw new Error('the downstream service is down');
     }
     if (acts.includes('crashes')) kill();
-    signal.addEventListener('abort', fail);
-    await pause(
+    const aborted = Promise.withResolvers<void>();
+    signal.addEventListener('abort', () => {
+      if (call.endedAtMs === undefined) call.abortedAtMs = sinceMs();
+      fail();
+      aborted.resolve();
+    });
+    const worked = pause(
       clock,
       Math.max(...ids.map((id, at) => durationMsOf(acts[at], world.items.get(id)))),
     );
+    await (acts.includes('long') ? Promise.race([worked, aborted.promise]) : worked);
     if (acts.includes('interrupted')) {
       kill();
       // A killed process must not continue past this point.

@@ -12,6 +12,8 @@ export interface Call {
   readonly beganAtMs: number;
   /** When the call returned, threw or timed out. Absent if its worker ended before that. */
   endedAtMs?: number;
+  /** When its signal aborted, if the call was still running. */
+  abortedAtMs?: number;
 }
 
 /** One message in a call. */
@@ -35,6 +37,12 @@ export interface Life {
   endedAtMs?: number;
 }
 
+/** A line that a worker has logged as an error. */
+export interface LoggedError {
+  readonly text: string;
+  readonly atMs: number;
+}
+
 export interface Outcome {
   readonly plan: Plan;
   /** The ids of the published messages. */
@@ -50,6 +58,9 @@ export interface Outcome {
   readonly deadLetters: ReadonlySet<string>;
   readonly diverted: ReadonlySet<string>;
   readonly parked: number;
+  readonly errors: readonly LoggedError[];
+  /** How many streaming pulls Pub/Sub has ended. */
+  readonly streamEnds: number;
   readonly misfortunes: readonly string[];
   readonly story: readonly string[];
 }

@@ -9,6 +9,7 @@ export const realFlowControl = 1_000;
 export const scaledFlowControl = 160;
 export const defaultCallMs = 1_000;
 export const timeoutMs = 20_000;
+export const hour = 60 * minute;
 export const leaseMs = minute;
 /** The retry delay that a message with the behaviour `waits` asks for. */
 export const delayMs = 10_000;
@@ -21,6 +22,7 @@ export const terraformBackOff: DoublingBackOff = { minMs: 1_000, maxMs: 10 * min
  *
  * - `healthy` ends at once. `waits` first asks for a retry delay.
  * - `slow` takes its `takesMs`. `fails` throws, and `failsOnce` only at its first attempt. `hangs` exceeds its timeout.
+ * - `long` takes its `takesMs` even after the incident, and stops when its signal aborts.
  * - `failsThenHangs` throws at its first attempt, so that it is known to fail before it hangs.
  * - `crashes` kills its process. `interrupted` takes three seconds, after which its process is killed.
  */
@@ -28,6 +30,7 @@ export type Behaviour =
   | 'healthy'
   | 'waits'
   | 'slow'
+  | 'long'
   | 'fails'
   | 'failsOnce'
   | 'hangs'
@@ -42,7 +45,7 @@ export interface Item {
   readonly behaviour: Behaviour;
   readonly stream?: string;
   readonly orderingKey?: string;
-  /** How long a `slow` message takes; `defaultCallMs` by default. */
+  /** How long a `slow` or `long` message takes; `defaultCallMs` by default. */
   readonly takesMs?: number;
   /** How many calls of an `interrupted` message end in a kill. */
   readonly kills?: number;
@@ -61,7 +64,8 @@ export interface Setup {
     | 'crashes'
     | 'standby'
     | 'busy'
-    | 'interruptions';
+    | 'interruptions'
+    | 'long runs';
   readonly delivery: 'pull' | 'push';
   readonly concurrency: number;
   /** The most unacked messages of a worker. A pull begins with a smaller window. */
@@ -69,6 +73,8 @@ export interface Setup {
   readonly transaction: boolean;
   /** How many transactions of handlers a worker's pool allows at once; by default any number. */
   readonly connections?: number | undefined;
+  /** Replaces the scenario's short `timeoutMs`. With `default`, the workers set none. */
+  readonly timeoutMs?: number | 'default' | undefined;
   /** Whether the workers set `retry`, with a short back-off. */
   readonly hasRetryOption: boolean;
   readonly onPoison: 'block' | 'retry' | 'divert';

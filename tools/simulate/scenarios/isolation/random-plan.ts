@@ -1,11 +1,19 @@
 import { calmBroker, calmCalls } from '../../engine/environment.ts';
 import { choicesOf } from '../../engine/fault-plan.ts';
+import type { MixedRelease } from '../../runner/scenario-seeds.ts';
 import { withDimensions } from './dimensions.ts';
 import { incidents, times } from './incidents.ts';
+import { longRuns } from './long-runs.ts';
 import { type Plan, scaledFlowControl } from './plan.ts';
 
-/** One incident, in a random setup and with a random selection of the dimensions. */
-export function planOf(seed: number): Plan {
+const longRunsChance = 0.08;
+
+/**
+ * One incident, in a random setup and with a random selection of the dimensions. Long runs get no
+ * dimensions, and do not occur beside the previous release, which aborts a handler after an hour.
+ */
+export function planOf(seed: number, release?: MixedRelease): Plan {
+  const isLong = !release && choicesOf(seed, 'long handlers').isBelow(longRunsChance);
   const { pick, isBelow } = choicesOf(seed, 'setup');
   const delivery = pick('pull', 'pull', 'push');
   const {
@@ -15,8 +23,8 @@ export function planOf(seed: number): Plan {
     joinsAtMs = [],
     workers = 1,
     ...setup
-  } = pick(...incidents)(choicesOf(seed, 'incident'), delivery);
-  return withDimensions({
+  } = (isLong ? longRuns : pick(...incidents))(choicesOf(seed, 'incident'), delivery);
+  const plan: Plan = {
     seed,
     troubledMs: forMs,
     spared: [],
@@ -39,5 +47,6 @@ export function planOf(seed: number): Plan {
       maxDeliveryAttempts: undefined,
       ...setup,
     },
-  });
+  };
+  return isLong ? plan : withDimensions(plan);
 }

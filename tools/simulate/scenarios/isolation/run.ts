@@ -9,7 +9,7 @@ import { type Broker, createBroker, type Delivery, type Published } from '../../
 import { minute, startMs } from '../basic/plan.ts';
 import { soleSubscription } from '../serverless/callers.ts';
 import { topicPath } from '../teams/names.ts';
-import type { Call, Outcome, Run } from './outcome.ts';
+import type { Call, LoggedError, Outcome, Run } from './outcome.ts';
 import { type Item, type Plan, subscriptionName } from './plan.ts';
 import { startWorker, type Worker } from './workers.ts';
 
@@ -18,6 +18,7 @@ export type World = Stage & {
   readonly items: ReadonlyMap<string, Item>;
   readonly calls: Call[];
   readonly runs: Run[];
+  readonly errors: LoggedError[];
   readonly broker: Broker;
   readonly queue: Queue;
   /** Includes those that have ended. */
@@ -25,7 +26,7 @@ export type World = Stage & {
   readonly strike: Strike;
 };
 
-/** Work that is unfinished this long after the incident is stuck. */
+/** Work that is unfinished this long after the incident and its long runs is stuck. */
 const longestMinutes = 15;
 
 /** The front end answers 503 for an instance that ends during a wake-up. */
@@ -51,6 +52,7 @@ function createWorld(plan: Plan, isTold: boolean): World {
     items: new Map(plan.items.map((item) => [item.id, item])),
     calls: [],
     runs: [],
+    errors: [],
     broker: createBroker({ time, dice: diceOf('broker'), tell, trouble, isDown, onAck() {} }),
     queue: createQueue({ time, dice: diceOf('queue'), trouble, releasers }),
     strike: strikesOn(stage, workers, (place) => startWorker(world, place)),
@@ -100,8 +102,11 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     broker.waiting() +
     (isBlocked ? 0 : world.all('ptk-parked').length) +
     world.all('ptk-retries').length;
+  const longRunsMs = plan.items
+    .filter(({ behaviour }) => behaviour === 'long')
+    .reduce((sum, { takesMs = 0 }) => sum + takesMs, 0);
   await time.runUntil(startMs + plan.troubledMs);
-  while (left() > 0 && sinceMs() < plan.troubledMs + longestMinutes * minute)
+  while (left() > 0 && sinceMs() < plan.troubledMs + longRunsMs + longestMinutes * minute)
     await time.runUntil(time.nowMs() + minute / 4);
 
   const publishedTo = (name: string) => broker.log.filter(({ topic }) => basename(topic) === name);
@@ -120,6 +125,8 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     ]),
     diverted: new Set(publishedTo('diverted').map(keyOf)),
     parked: world.all('ptk-parked').length,
+    errors: world.errors,
+    streamEnds: broker.streamEndsMs.length,
     misfortunes: world.misfortunes,
     story: world.story,
   };

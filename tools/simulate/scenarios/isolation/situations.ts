@@ -2,7 +2,7 @@ import { recoveriesOf } from './crash-costs.ts';
 import { killsOf, meetsOutage, neverMs, runsOf, spanOf } from './history.ts';
 import { idlenessesOf, isOfNewWorker } from './idle-workers.ts';
 import type { Outcome } from './outcome.ts';
-import { realFlowControl, slotsOf } from './plan.ts';
+import { hour, realFlowControl, slotsOf } from './plan.ts';
 
 /**
  * The situations that the runs must produce, so that no guarantee holds only because it was never
@@ -35,6 +35,12 @@ export const situations: Readonly<Record<string, (outcome: Outcome) => number>> 
         outcome.plan.setup.maxDeliveryAttempts !== undefined &&
         (outcome.deliveries.get(id)?.[1]?.beganAtMs ?? neverMs) <= call.beganAtMs &&
         meetsOutage(outcome, spanOf(outcome, call)),
+    ).length,
+  'a handler runs for more than an hour': ({ calls }) =>
+    calls.filter(({ beganAtMs, endedAtMs = 0 }) => endedAtMs - beganAtMs > hour).length,
+  'a delivery waits for more than an hour for its handler': ({ runs, deliveries }) =>
+    runs.filter(
+      ({ id, call }) => call.beganAtMs - (deliveries.get(id)?.at(-1)?.beganAtMs ?? neverMs) > hour,
     ).length,
   'a closing worker hands back a message': ({ deliveries, lives }) =>
     [...deliveries.values()]

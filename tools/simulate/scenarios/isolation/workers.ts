@@ -5,6 +5,7 @@ import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import type { Receiver } from '../../fakes/pubsub.ts';
 import { connectOn } from '../../toolkit/connect.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { hostOf } from '../../toolkit/ports.ts';
 import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
 import { directReceiver } from '../serverless/callers.ts';
@@ -12,7 +13,7 @@ import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { databaseCallsOf } from './database-outage.ts';
 import { type Aborting, handlerOf } from './handler.ts';
 import type { Life } from './outcome.ts';
-import { leaseMs, subscriptionName, timeoutMs } from './plan.ts';
+import { hour, leaseMs, subscriptionName, timeoutMs } from './plan.ts';
 import type { World } from './run.ts';
 
 export interface Worker extends Placed {
@@ -51,8 +52,20 @@ export function startWorker(world: World, place: number): Worker {
   void machine.killed.then(() => Object.assign(life, { endedAtMs: sinceMs() }));
   tell(() => `${name} begins`);
   const noted = (_: object, text: string) => tell(() => `${name}: ${text}`);
-  const log: Log = { debug() {}, info: noted, warn: noted, error: noted };
-  const services = { documents, redis, broker, queue, publisher: broker.publisher, flowControl };
+  const error = (fields: object, text: string) => {
+    world.errors.push({ text, atMs: sinceMs() });
+    noted(fields, text);
+  };
+  const log: Log = { debug() {}, info: noted, warn: noted, error };
+  const hasLongRuns = plan.setup.aim === 'long runs';
+  const client = {
+    flowControl,
+    // Long runs meet the real client's limit.
+    extensionMs: hasLongRuns ? hour : undefined,
+    // The previous release takes a further window whenever a stream ends.
+    keepsStreams: plan.release !== undefined && machine.library !== currentLibrary,
+  };
+  const services = { documents, redis, broker, queue, publisher: broker.publisher, ...client };
   const database = { connections, callDatabase: databaseCallsOf(world, machine) };
   const host = hostOf(machine, { ...services, ...database }, log);
   const variables = delivery === 'push' ? { K_SERVICE: 'shop', TASK_QUEUES: queueName } : {};
@@ -69,7 +82,7 @@ export function startWorker(world: World, place: number): Worker {
     topic: 'orders',
     transaction,
     concurrency,
-    timeoutMs,
+    ...(plan.setup.timeoutMs !== 'default' && { timeoutMs: plan.setup.timeoutMs ?? timeoutMs }),
     ...(hasRetryOption && { retry: { attempts, minMs: 2_000, maxMs: 5_000 } }),
     ...(batch && ({ batch } as object)),
     ...(withoutDatabase === 'open' && { onOutage: 'open' as const }),
@@ -80,7 +93,10 @@ export function startWorker(world: World, place: number): Worker {
   const started = untilStarted(host, delivery, async () => {
     if (delivery === 'push')
       return toolkit.receive(path, handle, { ...options, token: 'platform' });
-    await toolkit.subscribe(path, handle, { ...options, pull: { maxExtensionMs } });
+    await toolkit.subscribe(path, handle, {
+      ...options,
+      ...(!hasLongRuns && { pull: { maxExtensionMs } }),
+    });
     return undefined;
   });
   void started.then(() => Object.assign(life, { readyAtMs: sinceMs() }));
