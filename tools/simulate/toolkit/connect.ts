@@ -4,10 +4,12 @@ import type { ConnectOptions, SubscribeOptions, Toolkit } from '../../../src/con
 import type { Runtime } from '../../../src/runtime/runtime.ts';
 import type { ReceiverConfig } from '../../../src/runtime/transports/receive.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
+import type { Machine } from '../engine/machine.ts';
 import type { Releaser } from '../fakes/cloud-tasks.ts';
 import { untilStarted } from '../fakes/platform.ts';
 import type { Handle } from '../scenarios/basic/handler.ts';
 import type { Setup } from '../scenarios/basic/plan.ts';
+import { currentLibrary } from './library.ts';
 import type { Host } from './ports.ts';
 import {
   billingSubscriptions,
@@ -95,6 +97,10 @@ export function openOn(
 
 export const connectOn = (...given: Parameters<typeof openOn>): Toolkit => openOn(...given).toolkit;
 
+/** A released version must be told for how long the simulated client extends a delivery. */
+export const extensionOptionOf = ({ library }: Machine): object =>
+  library === currentLibrary ? {} : { pull: { maxExtensionMs } };
+
 export const billingLimits = (setup: Setup, subscription: string): Limits => ({
   dedup: { maxRunMs, maxAttempts: dedupAttemptsOf(setup, subscription) },
   fifo: { maxAttempts: setup.maxAttempts },
@@ -109,7 +115,7 @@ export function subscribeBilling(host: Host, toolkit: Toolkit, setup: Setup, han
       topic: 'orders',
       dedup: { leaseMs, storeTimeoutMs },
       fifo: { leaseMs, storeTimeoutMs, commitEvery, gapTimeoutMs, onPoison },
-      pull: { maxExtensionMs },
+      ...extensionOptionOf(host.machine),
     } satisfies SubscribeOptions;
     void untilStarted(host, 'subscribe', () =>
       transaction

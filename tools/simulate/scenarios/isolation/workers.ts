@@ -4,10 +4,10 @@ import { pause } from '../../../../src/shared/core/time.ts';
 import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import type { Receiver } from '../../fakes/pubsub.ts';
-import { connectOn } from '../../toolkit/connect.ts';
+import { connectOn, extensionOptionOf } from '../../toolkit/connect.ts';
 import { currentLibrary } from '../../toolkit/library.ts';
 import { hostOf } from '../../toolkit/ports.ts';
-import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
+import { queue as queueName } from '../../toolkit/settings.ts';
 import { directReceiver } from '../serverless/callers.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { databaseCallsOf } from './database-outage.ts';
@@ -95,7 +95,7 @@ export function startWorker(world: World, place: number): Worker {
       return toolkit.receive(path, handle, { ...options, token: 'platform' });
     await toolkit.subscribe(path, handle, {
       ...options,
-      ...(!hasLongRuns && { pull: { maxExtensionMs } }),
+      ...(!hasLongRuns && extensionOptionOf(machine)),
     });
     return undefined;
   });

@@ -3,7 +3,8 @@ import type { Delivered } from '../../../../src/runtime/context/message.ts';
 import { attribute } from '../../../../src/shared/core/message.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import { untilStarted } from '../../fakes/platform.ts';
-import { gapTimeoutMs, maxExtensionMs } from '../../toolkit/settings.ts';
+import { extensionOptionOf } from '../../toolkit/connect.ts';
+import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { minute } from '../basic/plan.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { type RemovalAct, subscriptionName } from './plan.ts';
@@ -77,7 +78,7 @@ export function startConsumer(world: World, isLater: boolean) {
       topic: 'orders',
       dedup: layer,
       fifo: { ...layer, gapTimeoutMs, startAt: 1 },
-      pull: { maxExtensionMs },
+      ...extensionOptionOf(machine),
     }),
   );
   return { machine, toolkit, started };

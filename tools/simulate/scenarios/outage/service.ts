@@ -11,9 +11,9 @@ import type { Placed, Strike } from '../../engine/process-faults.ts';
 import type { Queue, Releaser } from '../../fakes/cloud-tasks.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import type { Broker } from '../../fakes/pubsub.ts';
-import { type Limits, openOn } from '../../toolkit/connect.ts';
+import { extensionOptionOf, type Limits, openOn } from '../../toolkit/connect.ts';
 import { type Host, hostOf, type Services } from '../../toolkit/ports.ts';
-import { maxExtensionMs, queue as queueName } from '../../toolkit/settings.ts';
+import { queue as queueName } from '../../toolkit/settings.ts';
 import { directReceiver, post } from '../serverless/callers.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { subscriptionName } from './plan.ts';
@@ -101,7 +101,7 @@ export function startWorker(
     if (isClosing) return undefined;
     if (delivery === 'push')
       return toolkit.receive(path, program.handle, { ...options, token: 'platform' });
-    await toolkit.subscribe(path, program.handle, { ...options, pull: { maxExtensionMs } });
+    await toolkit.subscribe(path, program.handle, { ...options, ...extensionOptionOf(machine) });
     return undefined;
   });
   const { request, receive } = directReceiver(subscriptionName, started);

@@ -3,9 +3,9 @@ import type { Log } from '../../../../src/shared/core/ports.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
-import { connectOn, type Limits } from '../../toolkit/connect.ts';
+import { connectOn, extensionOptionOf, type Limits } from '../../toolkit/connect.ts';
 import { hostOf } from '../../toolkit/ports.ts';
-import { gapTimeoutMs, maxExtensionMs } from '../../toolkit/settings.ts';
+import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { handlerOf } from './handler.ts';
 import { watchParkings } from './parking-faults.ts';
@@ -83,7 +83,7 @@ export function startApp(world: World, place: number): App {
     // The same handler serves every overload, so no single overload fits these options.
     const options = {
       ...optionsOf(plan.setup, subscriber),
-      pull: { maxExtensionMs },
+      ...extensionOptionOf(machine),
     } as never;
     void untilStarted(host, 'subscribe', async () => {
       if (!isClosing)

@@ -12,9 +12,9 @@ import { effectsCollection } from '../../checks/exactly-once.ts';
 import { type Machine, unavailable } from '../../engine/machine.ts';
 import { handlerStops, type Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
-import { connectOn } from '../../toolkit/connect.ts';
+import { connectOn, extensionOptionOf } from '../../toolkit/connect.ts';
 import { hostOf } from '../../toolkit/ports.ts';
-import { gapTimeoutMs, maxExtensionMs, projectId } from '../../toolkit/settings.ts';
+import { gapTimeoutMs, projectId } from '../../toolkit/settings.ts';
 import { subscriptionPath, topicPath } from '../teams/names.ts';
 import { bodyOf, type Database } from './databases.ts';
 import { retentionDays, type ServiceName, type Setup, type Subscriber } from './plan.ts';
@@ -152,7 +152,7 @@ async function subscribe(world: World, app: App, subscriber: Subscriber): Promis
     transaction,
     dedup: { leaseMs, storeTimeoutMs },
     fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs },
-    pull: { maxExtensionMs },
+    ...extensionOptionOf(app.machine),
   };
   const path = subscriptionPath(name);
   const batch = { size: 3, waitMs: 300 };

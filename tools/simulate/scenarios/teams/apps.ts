@@ -1,7 +1,8 @@
 import type { SubscribeOptions } from '../../../../src/connect/api.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import { untilStarted } from '../../fakes/platform.ts';
-import { gapTimeoutMs, maxExtensionMs } from '../../toolkit/settings.ts';
+import { extensionOptionOf } from '../../toolkit/connect.ts';
+import { gapTimeoutMs } from '../../toolkit/settings.ts';
 import { handlerOf } from './handler.ts';
 import { subscriptionPath } from './names.ts';
 import type { Setup, Subscriber } from './plan.ts';
@@ -26,7 +27,6 @@ function optionsOf({ leaseMs, storeTimeoutMs }: Setup, { topic, consumer, onPois
     consumer,
     dedup: { leaseMs, storeTimeoutMs },
     fifo: { leaseMs, storeTimeoutMs, gapTimeoutMs, onPoison },
-    pull: { maxExtensionMs },
   } satisfies SubscribeOptions;
 }
 
@@ -48,7 +48,7 @@ export function startApp(world: World, place: number): App {
     if (isClosing) return;
     const path = subscriptionPath(subscriber.name);
     const handle = handlerOf(world, process, place, subscriber);
-    const options = optionsOf(plan.setup, subscriber);
+    const options = { ...optionsOf(plan.setup, subscriber), ...extensionOptionOf(machine) };
     const mayCreate = !world.created.has(subscriber.name);
     subscribing += 1;
     await (subscriber.transaction
