@@ -139,7 +139,7 @@ interface SharedState {
   readonly ownWrites: ProcessWrites;
   /** Lets a handler that may have crashed a process run alone. */
   readonly isolation: CrashIsolation;
-  /** Limits the memory for stored bodies. Only a deployed function has a known amount of memory. */
+  /** Limits the memory for stored bodies. A function has one for all its work, and `connect` one for each subscription. */
   readonly bodyMemory: BodyMemory | undefined;
   /** Whether this program is known to run due work: it pulls, or shows a sign of ticks. */
   readonly dueWork: { isRun: boolean; hasReceiver: boolean };

@@ -1,3 +1,5 @@
+import type { Message } from './message.ts';
+
 /** Lets long or failing work share the concurrency slot that it holds. */
 export type SlotSharing = {
   /** Whether other work waits for a slot. */
@@ -8,8 +10,8 @@ export type SlotSharing = {
    */
   yield(): Promise<boolean>;
   /**
-   * Like `yield`, and asks for a slot only once `ready` has resolved. The wait ends with the
-   * request's time.
+   * Like `yield`, and asks for a slot only once `ready` has resolved. The wait ends with a
+   * pause, a close or the request's time.
    */
   leaveUntil?(ready: Promise<unknown>): Promise<boolean>;
   /**
@@ -25,4 +27,6 @@ export type SlotSharing = {
   endRetry(): void;
   /** Whether many of the deliveries that wait for a slot belong to this delivery's stream. */
   isCrowded?(): boolean;
+  /** Whether the pull holds such a message, which may be waiting for a slot. */
+  hasReceived?(isSought: (message: Message) => boolean): boolean;
 };

@@ -3,14 +3,16 @@ import { maxMessageBytes } from '../core/message-limits.ts';
 import type { SlotSharing } from '../core/slot-sharing.ts';
 
 /**
- * The memory of a deployed function for large bodies from its database: those of retries, delays,
- * retried dead letters and parked messages. It is separate from the memory for pushes
- * (`body-budget.ts`), so that neither kind of work can starve the other.
+ * The memory for large bodies from the database: those of retries, delays, retried dead letters and
+ * parked messages. It is separate from the memory for deliveries (`body-budget.ts` and
+ * `decide-window.ts`), so that neither kind of work can starve the other.
  *
  * No cycle of waits can form. A push never waits for a hold, and stored work waits for one without
  * its concurrency slot and before it claims its message. `briefly` waits only for store calls.
  */
 export type BodyMemory = {
+  /** How much all streams together may prefetch of smaller parked messages. */
+  readonly aheadBytes: number;
   /** For work that keeps a body while a handler runs. */
   hold(): BodyHold;
   /** Runs store calls that load this many bytes, once there is room. They must not take a hold. */
@@ -40,26 +42,44 @@ export type BodyHold = {
 
 const mediumBytes = 1_000_000;
 
-/** Loading a body and sending it to a sink takes about ten times its size. */
-const poolBytes = {
+interface MemoryLimits {
   /** The reserve that failing messages cannot fill. */
+  readonly firstAttempts: number;
+  readonly largeRetries: number;
+  /** Bodies up to `mediumBytes` have this room, so that they do not wait behind the largest bodies. */
+  readonly medium: number;
+  readonly ahead: number;
+}
+
+/** Loading a body and sending it to a sink takes about ten times its size. */
+const functionLimits: MemoryLimits = {
   firstAttempts: maxMessageBytes,
   largeRetries: maxMessageBytes,
-  /** Bodies up to `mediumBytes` have this room, so that they do not wait behind the largest bodies. */
   medium: 3_000_000,
+  ahead: 16_000_000,
 };
 
+/** @param heldBytes what the subscription may hold of deliveries */
+export const subscriptionLimitsOf = (heldBytes: number): MemoryLimits => ({
+  firstAttempts: heldBytes * 0.4,
+  largeRetries: heldBytes * 0.4,
+  medium: heldBytes * 0.4,
+  ahead: 64_000_000,
+});
+
+type Pool = Exclude<keyof MemoryLimits, 'ahead'>;
+
 /** A message takes its room from the first of these pools that has enough. */
-function poolsFor({ bodyBytes, isRetry }: MessageNeeds): readonly (keyof typeof poolBytes)[] {
+function poolsFor({ bodyBytes, isRetry }: MessageNeeds): readonly Pool[] {
   if (bodyBytes > mediumBytes) return [isRetry ? 'largeRetries' : 'firstAttempts'];
   return isRetry ? ['medium'] : ['medium', 'firstAttempts'];
 }
 
-export function createBodyMemory(): BodyMemory {
+export function createBodyMemory(limits = functionLimits): BodyMemory {
   const pools = {
-    firstAttempts: createByteLimiter(poolBytes.firstAttempts),
-    largeRetries: createByteLimiter(poolBytes.largeRetries),
-    medium: createByteLimiter(poolBytes.medium),
+    firstAttempts: createByteLimiter(limits.firstAttempts),
+    largeRetries: createByteLimiter(limits.largeRetries),
+    medium: createByteLimiter(limits.medium),
   };
   const passing = createByteLimiter(maxMessageBytes);
 
@@ -104,6 +124,7 @@ export function createBodyMemory(): BodyMemory {
   };
 
   return {
+    aheadBytes: limits.ahead,
     hold,
     async briefly(bytes, calls) {
       const leave = await new Promise<() => void>((resolve) => passing.enter(bytes, resolve));

@@ -16,10 +16,13 @@ export const fitsWaitingShare = (waiting: Unacked, flowControl: Unacked): boolea
 const spareOf = (concurrency: number): number => concurrency + 4;
 const narrowOf = (concurrency: number): number => concurrency + spareOf(concurrency);
 
-/** The most that a pull holds: the default limits of Google's client, unless the concurrency needs more. */
+/**
+ * The most that a pull holds. Receiving and handling a body takes about five times its size, so the
+ * default concurrency of 100 gets 50 MiB. A higher one gets up to the 100 MiB of Google's client.
+ */
 export const mostHeldOf = (concurrency: number): Unacked => ({
   messages: Math.max(1_000, narrowOf(concurrency) + spareOf(concurrency)),
-  bytes: 104_857_600,
+  bytes: Math.min(Math.max(concurrency, 100), 200) * 524_288,
 });
 
 /**

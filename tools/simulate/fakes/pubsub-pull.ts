@@ -79,10 +79,17 @@ function streamingPull(name: string, parts: PullParts): PulledSubscription {
   const acks = flowControl ? createAckBatches(machine, () => ackDelayMs) : undefined;
   /** The client's private list of gRPC streams, through which the toolkit half-closes them. */
   const trackers: { stream: PullStream['call'] | undefined }[] = [];
+  /** Set if the caller has changed it apart from the limit of Pub/Sub. */
+  let pausesAt: number | undefined;
   const subscriber = {
     maxMessages: flowControl,
     maxBytes: flowControl && 100_000_000,
     _stream: { _streams: trackers },
+    _inventory: {
+      setOptions({ maxMessages }: { readonly maxMessages: number }) {
+        pausesAt = maxMessages;
+      },
+    },
   };
   /** The latest stream, until the subscription is closed. */
   let current: PullStream | undefined;
@@ -141,7 +148,7 @@ function streamingPull(name: string, parts: PullParts): PulledSubscription {
       maxMessages,
       extendsForMs: extensionMs,
       lifetimeMs: parts.lifetimeMs(),
-      mayRead: (message) => !pauses || !isLimited(message) || held < maxMessages,
+      mayRead: (message) => !pauses || !isLimited(message) || held < (pausesAt ?? maxMessages),
       // What was in transit at a close does not arrive after the next opening.
       onData: (message, answer) => opening === openings && emit(message, answer),
     });

@@ -1,3 +1,4 @@
+import type { Message } from '../../core/message.ts';
 import { sizeOf } from '../../core/message-limits.ts';
 import { fitsWaitingShare, type Unacked } from '../../execution/decide-window.ts';
 import type { PulledDelivery } from './pull-client.ts';
@@ -20,6 +21,7 @@ export interface Held {
   setAside(delivery: PulledDelivery, aside: Aside | undefined): void;
   /** Whether the delivery may wait, and still leave room for other messages to arrive. */
   hasRoom(delivery: PulledDelivery): boolean;
+  has(isSought: (message: Message) => boolean): boolean;
 }
 
 interface Entry {
@@ -67,6 +69,7 @@ export function createHeld(most: Unacked): Held {
       if (entry) count(entry, -1);
     },
     setAside,
+    has: (isSought) => [...entries.keys()].some(({ message }) => isSought(message)),
     hasRoom(delivery) {
       const entry = entries.get(delivery);
       const wanted = { ...sums.waiting };

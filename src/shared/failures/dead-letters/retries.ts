@@ -21,6 +21,7 @@ import { type Claim, type DedupRecord, isWithinTtl, leaseLeftMs } from '../../de
 import { markingGivenUp } from '../../dedup/given-up.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { dedupIdOf } from '../../dedup/run.ts';
+import type { BodyMemory } from '../../execution/body-memory.ts';
 import { phaseOfRun } from '../../execution/decide.ts';
 import {
   type Claimed,
@@ -50,6 +51,7 @@ export type DeadLetterRetryParts = DeadLetterParts & {
   /** The consumer's layers. */
   readonly handle: VerdictHandler;
   readonly leaseMs: number;
+  readonly memory?: BodyMemory | undefined;
   readonly effects?: Claim['effects'] | undefined;
   /** Closes the open dead letters of a handled message. It never rejects. */
   readonly closeDeadLetters: (message: Message) => Promise<void>;

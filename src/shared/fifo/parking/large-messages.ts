@@ -7,7 +7,7 @@ import type { FifoLayer } from '../options.ts';
 import { type FifoStore, maxParkedBytes, type StreamPosition } from '../store.ts';
 import type { AheadLimit } from './local-deliveries.ts';
 
-// How a deployed function reads parked messages within its `BodyMemory`. A large message is never
+// How a consumer reads parked messages within its `BodyMemory`. A large message is never
 // prefetched: it has a run of its own, which starts once the message has a hold. Without a
 // `BodyMemory`, no message counts as large.
 
@@ -37,8 +37,8 @@ export function readHead(layer: Reader, position: StreamPosition, hold?: BodyHol
   });
 }
 
-export const aheadLimitOf = (store: FifoStore): AheadLimit => ({
-  totalBytes: 16_000_000,
+export const aheadLimitOf = (store: FifoStore, memory: BodyMemory): AheadLimit => ({
+  totalBytes: memory.aheadBytes,
   messageBytes: store.aheadUpTo ? smallBytes : maxParkedBytes,
 });
 
