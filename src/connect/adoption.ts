@@ -117,6 +117,10 @@ export function checkAdoption({
     );
   if (!rate) return;
   checkValue('subscribe', 'rate.perSecond', rate.perSecond, perSecond);
+  if (transaction && rate.shared && (fifo?.commitEvery ?? 1) > 1)
+    throw invalid(
+      'subscribe: fifo.commitEvery must be 1 with rate.shared, or a transaction would stay open during the turns of other workers',
+    );
   const most = Math.max(Math.floor(rate.perSecond), 1);
   if (transaction && (fifo?.commitEvery ?? 1) > most)
     throw invalid(

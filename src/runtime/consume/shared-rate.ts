@@ -7,7 +7,7 @@ import type { SubscriptionConfig } from './subscription.ts';
 
 /** @throws INVALID_SETTINGS without a database */
 export function sharedRateOf(
-  context: Pick<RuntimeContext, 'config' | 'store' | 'system' | 'log'>,
+  context: Pick<RuntimeContext, 'config' | 'store' | 'system' | 'log' | 'emulator'>,
   { name, consumer, perSecond, sharesRate }: SubscriptionConfig,
 ): SharedRate | undefined {
   if (!sharesRate || perSecond === undefined) return undefined;
@@ -16,6 +16,8 @@ export function sharedRateOf(
     throw invalid(
       'rate.shared needs a database, in which the workers share the rate. Pass database or firestore to connect, or remove shared to limit each process',
     );
+  // In manual time the database's clock stands still, so reserved starts would never pass.
+  if (context.emulator?.time.waitFor) return undefined;
   return createSharedRate({
     subscription: fullSubscriptionName(name, config.projectId),
     perSecond,

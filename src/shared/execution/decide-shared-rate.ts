@@ -47,7 +47,7 @@ export interface Reservation {
 }
 
 /**
- * A worker that is alone takes a second of starts. Otherwise it takes what it is likely to use, and
+ * A worker that is alone, and has used its last starts, takes a second of them. Otherwise it takes what it is likely to use, and
  * less the more is reserved already, so that the turns of many workers stay short.
  */
 export function decideReservation(facts: ReservationFacts): Reservation {
@@ -55,9 +55,12 @@ export function decideReservation(facts: ReservationFacts): Reservation {
   // The database's clock may have been set back.
   // Protection: a worker reserves its starts after those of the others.
   const reservedMs = Math.max(record.freeAtMs - Math.max(nowMs, record.atMs), 0);
-  const wanted = expired > 0 ? used : used * 1.5 + waiting;
+  const wanted = expired > 0 ? used + waiting : used * 1.5 + waiting;
   const most = (perSecond * 1_000) / Math.max(reservedMs, 1_000);
-  const count = Math.max(Math.ceil(reservedMs > 0 ? Math.min(wanted, most) : most), 1);
+  const count = Math.max(
+    Math.ceil(reservedMs > 0 || expired > 0 ? Math.min(wanted, most) : most),
+    1,
+  );
   // The starts must not expire during a slow write.
   const inMs = Math.max(reservedMs, writeMs - lateStartMs / 2);
   const lastsMs = (count * 1_000) / perSecond + Math.max(readMs - uncertainMs, 0);

@@ -44,6 +44,7 @@ export const rateRecordOf = (subscription: string) =>
 const writeEveryMs = 900;
 /** Covers a read and a write. */
 const askAheadMs = 250;
+const manyConflicts = 20;
 
 export function createSharedRate(parts: SharedRateParts): SharedRate {
   const { perSecond, system, storeTimeoutMs, log, subscription } = parts;
@@ -53,6 +54,9 @@ export function createSharedRate(parts: SharedRateParts): SharedRate {
   let usage = { used: 0, expired: 0 };
   let lastCount = 1;
   let writeMs = 0;
+  /** How long the last read and write took together. */
+  let roundMs = 0;
+  let conflicts = 0;
   /** Infinite during a write. */
   let nextWriteAtMs = Number.NEGATIVE_INFINITY;
 
@@ -76,6 +80,7 @@ export function createSharedRate(parts: SharedRateParts): SharedRate {
     const next = { ...fields, rev: record.rev + 1, atMs: nowMs, freeAtMs };
     const { kind } = await accessor.settledPut(access, next, version);
     writeMs = Math.min(clock.monotonicMs() - readAtMs, storeTimeoutMs);
+    roundMs = Math.min(readMs + writeMs, writeEveryMs);
     if (kind !== 'applied') return false;
     for (const { times, leadMs } of steps) {
       dropExpired(times);
@@ -91,6 +96,12 @@ export function createSharedRate(parts: SharedRateParts): SharedRate {
     const isApplied = await reserve(waiting).catch(
       logFailure(log, 'warn', 'handlers wait: the shared rate is unavailable', { subscription }),
     );
+    conflicts = isApplied === false ? conflicts + 1 : 0;
+    if (conflicts === manyConflicts)
+      log.warn(
+        { subscription, roundMs },
+        'handlers wait: faster workers take all of the shared rate',
+      );
     nextWriteAtMs =
       isApplied === false
         ? clock.monotonicMs() + system.random() * askAheadMs
@@ -123,7 +134,8 @@ export function createSharedRate(parts: SharedRateParts): SharedRate {
         ask(waiting) {
           const nowMs = clock.monotonicMs();
           const leftMs = Math.max((times.length * 1_000) / perSecond, (times.at(-1) ?? 0) - nowMs);
-          if (times.length > 0 && leftMs > askAheadMs) return Number.POSITIVE_INFINITY;
+          if (times.length > 0 && leftMs > Math.max(askAheadMs, roundMs))
+            return Number.POSITIVE_INFINITY;
           if (nowMs >= nextWriteAtMs) void write(waiting);
           return nextWriteAtMs - nowMs;
         },

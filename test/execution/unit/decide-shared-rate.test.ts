@@ -10,7 +10,7 @@ test.each([
   ['one start at a low rate', { reservedMs: 0, perSecond: 0.2 }, [1, 0, 5_000]],
   ['what waits, after the others', { reservedMs: 600, waiting: 2 }, [2, 600, 700]],
   ['half as much again as it has used', { reservedMs: 600, used: 6 }, [10, 600, 1_100]],
-  ['what it has used, if starts expired', { reservedMs: 600, used: 6, expired: 1 }, [6, 600, 900]],
+  ['no more than it needs, if starts expired', { reservedMs: 0, used: 6, expired: 1 }, [7, 0, 350]],
   ['one start, if all expired', { reservedMs: 600, expired: 20 }, [1, 600, 650]],
   ['at most a second of starts', { reservedMs: 200, used: 20 }, [20, 200, 1_200]],
   ['less behind a long timeline', { reservedMs: 4_000, used: 20 }, [5, 4_000, 4_250]],

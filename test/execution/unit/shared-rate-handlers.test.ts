@@ -36,3 +36,23 @@ describe.each(transports)('a shared rate in %s', (transport) => {
     expect(Math.max(...fleet.calls.map(({ openMs }) => openMs))).toBeLessThan(500);
   });
 });
+
+test('workers that need less than the shared rate are hardly slowed', async () => {
+  const fleet = rateFleet({ handlerMs: 300, options: { concurrency: 1 } });
+  for (const worker of await fleet.startMany(4)) worker.keepBusy(5);
+  await fleet.service.advance(5_000);
+  // Without a rate they start 12.5 calls a second.
+  expect(20 * (await fleet.shareDuring(10_000))).toBeGreaterThan(11);
+});
+
+test('one worker reaches four fifths of a shared rate with database calls of 300 ms', async () => {
+  const fleet = rateFleet({ callMs: 300 });
+  (await fleet.start()).keepBusy();
+  await fleet.service.advance(5_000);
+  expect(await fleet.shareDuring(10_000)).toBeGreaterThan(0.8);
+});
+
+test('a shared rate is refused for transactions of several calls', async () => {
+  const fleet = rateFleet({ options: { transaction, fifo: { commitEvery: 2 } } });
+  await expect(fleet.start()).rejects.toThrow('fifo.commitEvery must be 1 with rate.shared');
+});
