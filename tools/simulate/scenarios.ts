@@ -31,6 +31,7 @@ import { promises as retriesPromises } from './scenarios/retries/guarantees.ts';
 import { withHazards } from './scenarios/retries/handler-faults.ts';
 import { planOf as retriesPlanOf } from './scenarios/retries/plan.ts';
 import { simulate as simulateRetries } from './scenarios/retries/run.ts';
+import { sharedRatePromise, withSharedRate } from './scenarios/retries/shared-rate.ts';
 import { situations as retriesSituations } from './scenarios/retries/situations.ts';
 import { rolloutPromise } from './scenarios/rollout/guarantees.ts';
 import { pullPlanOf, pushPlanOf } from './scenarios/rollout/plan.ts';
@@ -164,9 +165,12 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     leastPlaces: 2,
   }),
   retries: scenario({
-    planOf: (seed) => withRetriesAim(withDefaultPolicy(withHazards(retriesPlanOf(seed)))),
+    planOf: (seed, release) =>
+      withRetriesAim(
+        withSharedRate(withDefaultPolicy(withHazards(retriesPlanOf(seed))), release !== undefined),
+      ),
     simulate: simulateRetries,
-    promises: retriesPromises,
+    promises: [...retriesPromises, sharedRatePromise],
     situations: retriesSituations,
     lists: ['items', 'disasters', 'pauses'],
     leastPlaces: 1,

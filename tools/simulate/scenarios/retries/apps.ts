@@ -27,7 +27,7 @@ export function optionsOf({ leaseMs, storeTimeoutMs }: Setup, subscriber: Subscr
     retry,
     concurrency,
     batch,
-    ...(perSecond && { rate: { perSecond } }),
+    ...(perSecond && { rate: { perSecond, ...(subscriber.sharesRate && { shared: true }) } }),
     ...(timeout?.option === 'timeoutMs' && { timeoutMs: timeout.ms }),
     dedup: { leaseMs, storeTimeoutMs },
     fifo: {

@@ -47,6 +47,8 @@ export type Subscriber = {
   readonly batch?: { readonly size: number; readonly waitMs: number };
   readonly concurrency?: number;
   readonly perSecond?: number;
+  /** `perSecond` limits all workers together. */
+  readonly sharesRate?: boolean;
   readonly timeout?: { readonly ms: number; readonly option: 'timeoutMs' | 'maxRunMs' };
 };
 

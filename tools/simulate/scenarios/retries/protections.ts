@@ -73,6 +73,7 @@ export const retriesProtections: readonly Protection[] = [
     bug: rewrite("$_ === 'paused'", 'false'),
   },
   { name: 'each handler call waits for the rate limit', bug: remove },
+  { name: 'a worker reserves its starts after those of the others', bug: setValue('0') },
   { name: 'a timeout aborts the signal', bug: remove },
   { name: 'a result after the timeout is ignored', bug: remove },
   { name: 'suspects run one at a time', bug: force(false) },

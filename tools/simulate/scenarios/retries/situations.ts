@@ -2,6 +2,7 @@ import { startMs } from '../basic/plan.ts';
 import { callsIn, keyPairsIn } from './guarantees.ts';
 import { followedIn, isOf, letterOf, type Outcome, type Run } from './outcome.ts';
 import { day } from './plan.ts';
+import { saturatedWindowsIn } from './shared-rate.ts';
 
 type Count = (outcome: Outcome) => number;
 
@@ -101,4 +102,5 @@ export const situations: Readonly<Record<string, Count>> = {
       keyPairsIn(outcome),
       (pair) => new Set(pair.map((one) => outcome.effects.find(isOf(one))?.machine)).size > 1,
     ),
+  'several workers saturate a shared rate': saturatedWindowsIn,
 };
