@@ -19,6 +19,7 @@ const owners = {
     'snapshot_',
   ],
   'src/shared/backends/google/pubsub-internals.ts': [
+    '_inventory',
     '_stream',
     '_streams',
     '_subscriber',

@@ -146,3 +146,14 @@ test('modAckWithResponse: the client extends deadlines through it, and no event 
     [],
   );
 });
+
+test('_inventory: the client pauses its stream at the limit that it also gives Pub/Sub', async () => {
+  const [topic] = await pubsub.createTopic('full');
+  await topic.createSubscription('full');
+  const subscription = pubsub.subscription('full', { flowControl: { maxMessages: 1 } });
+  onTestFinished(() => subscription.close());
+  const received = new Promise((resolve) => subscription.on('message', resolve));
+  await topic.publishMessage({ data: Buffer.from('x') });
+  await received;
+  expect(Reflect.get(subscription, '_subscriber')._stream.isPaused()).toBe(true);
+});

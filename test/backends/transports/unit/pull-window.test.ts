@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest';
 import { windowedPull } from '../support/windowed-pull.ts';
 
-const mostBytes = 104_857_600;
+const mostBytes = 50 * 2 ** 20;
 const limitsOf = ({ streams }: ReturnType<typeof windowedPull>) =>
   streams().map(({ flowControl }) => flowControl?.maxMessages);
 
@@ -72,7 +72,7 @@ describe('behind slow ordering keys', () => {
   );
 
   test.each([200_000, 600_000, 9_000_000])(
-    'a worker holds about 100 MB of messages of %d bytes, also after small ones',
+    'a worker holds about 50 MiB of messages of %d bytes, also after small ones',
     async (bytes) => {
       const worker = windowedPull(100);
       const manyKeys = (n: number) => `key-${n % 100}`;
