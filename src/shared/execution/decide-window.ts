@@ -19,9 +19,13 @@ const narrowOf = (concurrency: number): number => concurrency + spareOf(concurre
 /**
  * The most that a pull holds. Receiving and handling a body takes about five times its size, so the
  * default concurrency of 100 gets 50 MiB. A higher one gets up to the 100 MiB of Google's client.
+ * @param clientLimit the client's default limit on messages; infinite if it does not show it
  */
-export const mostHeldOf = (concurrency: number): Unacked => ({
-  messages: Math.max(1_000, narrowOf(concurrency) + spareOf(concurrency)),
+export const mostHeldOf = (
+  concurrency: number,
+  clientLimit = Number.POSITIVE_INFINITY,
+): Unacked => ({
+  messages: Math.max(Math.min(clientLimit, 1_000), narrowOf(concurrency) + spareOf(concurrency)),
   bytes: Math.min(Math.max(concurrency, 100), 200) * 524_288,
 });
 
@@ -30,8 +34,11 @@ export const mostHeldOf = (concurrency: number): Unacked => ({
  * unavailable to other workers, so the first only keeps the handlers busy, or lasts a second at the
  * rate. A larger step than doubling would let one worker take a backlog that others could share.
  */
-export function windowSizesOf(concurrency: number, perSecond = Number.POSITIVE_INFINITY): number[] {
-  const most = mostHeldOf(concurrency).messages;
+export function windowSizesOf(
+  most: number,
+  concurrency: number,
+  perSecond = Number.POSITIVE_INFINITY,
+): number[] {
   const sizes: number[] = [];
   const first = Math.min(Math.ceil(perSecond) + 1, narrowOf(concurrency));
   for (let size = first; size < most; size *= 2) sizes.push(size);

@@ -6,7 +6,7 @@ import { openStream, type PullStream, type StreamParts } from './pull-stream.ts'
 import { createWindow, type WindowParts } from './pull-window.ts';
 
 export interface IntakeParts
-  extends Pick<WindowParts, 'concurrency' | 'perSecond' | 'held'>,
+  extends Pick<WindowParts, 'concurrency' | 'perSecond' | 'held' | 'mostHeld'>,
     Pick<StreamParts, 'system' | 'log' | 'receive'> {
   readonly extraStream: (() => PulledSubscription) | undefined;
   readonly ackDelayMs: number | undefined;

@@ -30,6 +30,7 @@ test.for([
     log: silentLog,
     concurrency: 1,
     held: { messages: 0, bytes: 0 },
+    mostHeld: { messages: 1_000, bytes: 1_000_000 },
     extendsEndlessly: false,
     onChange() {},
     ackDelayMs: undefined,

@@ -305,7 +305,10 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     return {
       debug() {},
       info: ofStream,
-      warn: noted,
+      warn(fields, text) {
+        if (text === 'stream waits for a handler that is still running') ofStream(fields);
+        noted(fields, text);
+      },
       error(fields, text) {
         ofStream(fields);
         noted(fields, text);
