@@ -220,7 +220,11 @@ export function closeClient(
 }
 
 /** The options of a client that extends each delivery until it is settled. */
-export const endlessExtension = { maxExtensionTime: clientDuration(Number.POSITIVE_INFINITY) };
+export const endlessExtension = {
+  maxExtensionTime: clientDuration(Number.POSITIVE_INFINITY),
+  // A client that closes itself would use the extension as its timeout.
+  closeOptions: { timeout: clientDuration(flushMs) },
+};
 
 /**
  * For a closing client whose deliveries are all settled. It may still have messages that it never

@@ -34,12 +34,20 @@ const faultStates: Readonly<Record<number, PullFault['state']>> = {
   16: 'refused',
 };
 
+/** Whether a stream has ended because of the subscription, and not routinely. */
+export const isSubscriptionFault = (error: unknown): boolean => Object(error).code in faultStates;
+
 /**
  * Reopens the client's streams after an error. The client treats some recoverable errors as fatal
  * (`docs/internals/facts.md` A.4), such as a permission that is granted a minute later, and would
  * otherwise never receive messages again.
  */
-export function keepOpen(subscription: PulledSubscription, system: System, log: Log) {
+export function keepOpen(
+  subscription: PulledSubscription,
+  system: System,
+  log: Log,
+  onReopened = () => {},
+) {
   const { clock } = system;
   let hasFailed = false;
   let failedAtMs = Number.NEGATIVE_INFINITY;
@@ -76,6 +84,7 @@ export function keepOpen(subscription: PulledSubscription, system: System, log: 
     cancel = clock.after(jittered(system, reopenMs), () => {
       if (closedBy) closedBy.untilMs = clock.monotonicMs() + acceptedMs;
       subscription.open();
+      onReopened();
     });
   };
   /** The client reports the end of a stream in this way alone. */

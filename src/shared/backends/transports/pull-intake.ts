@@ -50,7 +50,7 @@ export function createIntake(
     stream.hasReceived() || stream.toldOrdering() !== undefined;
   const streamParts: StreamParts = {
     ...parts,
-    onEnd: (stream) => window?.onEnd(stream),
+    onEnd: (...end) => window?.onEnd(...end),
     onDraining(stream) {
       streams.delete(stream);
       hasAnswered ||= isAnswered(stream);

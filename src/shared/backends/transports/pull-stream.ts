@@ -9,7 +9,7 @@ import {
   readWithoutPause,
 } from '../google/pubsub-internals.ts';
 import { type ClosingClient, closeClient, stopExtending } from './pull-client.ts';
-import { keepOpen, type PullFault } from './pull-connection.ts';
+import { isSubscriptionFault, keepOpen, type PullFault } from './pull-connection.ts';
 import { addTo } from './pull-held.ts';
 
 /** One subscription object of the client, with the deliveries that it has brought. */
@@ -31,7 +31,7 @@ export interface StreamParts {
   readonly log: Log;
   receive(received: PubsubMessage, stream: PullStream): void;
   /** Pub/Sub no longer counts the stream's deliveries. Unless it is closed now, more will arrive. */
-  onEnd(stream: PullStream): void;
+  onEnd(stream: PullStream, isFault: boolean): void;
   /** No more messages can arrive on a closed stream. */
   onDraining(stream: PullStream): void;
   /** Its client has sent all acks, and has closed. */
@@ -49,14 +49,16 @@ export function openStream(
 ): PullStream {
   const { system, log } = parts;
   const held = { messages: 0, bytes: 0 };
-  const connection = keepOpen(subscription, system, log);
+  const onOpen = () => void (limits && readWithoutPause(subscription));
+  const connection = keepOpen(subscription, system, log, onOpen);
   let state: ReturnType<PullStream['state']> = 'open';
   let closing: ClosingClient | undefined;
   let hasReceived = false;
   /** The gRPC stream that was open at the last delivery. */
   let source: object | undefined;
 
-  const noteEnd = () => state === 'open' && parts.onEnd(stream);
+  const noteEnd = (error?: unknown) =>
+    state === 'open' && parts.onEnd(stream, isSubscriptionFault(error));
   const receive = (received: PubsubMessage) => {
     hasReceived = true;
     connection.received();
@@ -112,8 +114,11 @@ export function openStream(
     close: (...how) => (closing ??= startClosing(...how)),
   };
   subscription.on('error', noteEnd);
-  subscription.on('debug', () => isBetweenStreams(subscription) && noteEnd());
+  subscription.on(
+    'debug',
+    (event: unknown) => isBetweenStreams(subscription) && noteEnd(Object(event).error),
+  );
   subscription.on('message', receive);
-  if (limits) readWithoutPause(subscription);
+  onOpen();
   return stream;
 }
