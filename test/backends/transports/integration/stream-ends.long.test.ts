@@ -42,6 +42,8 @@ async function busyWorker(Client: typeof PubSub, enableExactlyOnceDelivery: bool
         ackDeadlineSeconds: 0,
       });
     },
+    health: async () => (await ptk.health()).subscriptions[0]?.state,
+    remove: () => pubsub.subscription('jobs').delete(),
     started,
     finish: finished.resolve,
     deliveries: () => deliveries().length,
@@ -81,5 +83,16 @@ describe.each([
     await vi.waitFor(() => expect(worker.received()).toBe(24), { timeout: hangMs });
     await worker.expireOne();
     await vi.waitFor(() => expect(worker.received()).toBe(25), { timeout: hangMs });
+  });
+
+  test('a full worker reports a deleted subscription, without a warning of Node', async () => {
+    const emitWarning = vi.spyOn(process, 'emitWarning');
+    onTestFinished(() => emitWarning.mockRestore());
+    const worker = await busyWorker(Client, isExactlyOnce);
+    await worker.publish(30);
+    await vi.waitFor(() => expect(worker.received()).toBe(24), { timeout: hangMs });
+    await worker.remove();
+    await vi.waitFor(async () => expect(await worker.health()).toBe('gone'), { timeout: hangMs });
+    expect(emitWarning.mock.calls.filter((call) => /Overflow/.test(String(call)))).toEqual([]);
   });
 });
