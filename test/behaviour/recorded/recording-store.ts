@@ -31,11 +31,14 @@ const changesStep = /^step\.(mark|keep|discard)$/;
 const mayBeSynchronous =
   /\b(isStale|afterCommit|writeCount|callsIn|guessCounter|searchFromMs|nowMs|leaseMs|(append|set|payloads)Within)$/;
 const writesResult = /^(records|cursors)\b.*\.put$/;
+/** Only Postgres can leave out large bodies. Those reads are recorded like the ones that they replace. */
+const sizeLimit = /UpTo$/;
 
 function formatArguments(path: string, args: readonly unknown[]): string {
   const [first, record, expected] = args;
   if (path.endsWith('.put'))
     return `${format(first)} ${format(record)}${expected === 'absent' ? ' if absent' : ''}`;
+  if (/\.(ahead|look)(UpTo)?$/.test(path)) return `${format(first)} ${format(record)}`;
   if (path.endsWith('.transact')) {
     const lock = path.startsWith('cursor') ? args[2] : args[3];
     return `${format(first)}${lock ? ' with row locks' : ''}`;
@@ -126,7 +129,7 @@ export function recordingStore(
     if (!(result instanceof Promise))
       expect.soft(result, `the result of ${text}`).toBeInstanceOf(Promise);
     const outcome = await Promise.resolve(result).then(
-      format,
+      (answer) => format(text.includes('.ahead ') ? (Object(answer).messages ?? answer) : answer),
       (error) => `throws ${error instanceof ToolkitError ? error.code : 'an error'}`,
     );
     await ownTurn(response);
@@ -137,7 +140,7 @@ export function recordingStore(
   function call(path: string, method: Method, args: unknown[]): unknown {
     if (returnsPort.test(path))
       return wrap(Object(method(...args)), path.includes('.') ? `${path}${format(args[0])}.` : '');
-    const text = `${path} ${formatArguments(path, args)}`.trim();
+    const text = `${path.replace(sizeLimit, '')} ${formatArguments(path, args)}`.trim();
     if (changesStep.test(path) || path.includes('watch')) {
       // Recorded calls are sorted by label. The `step.*` calls all get one label, so that they keep
       // their original order, which matters.

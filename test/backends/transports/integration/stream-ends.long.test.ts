@@ -15,7 +15,7 @@ async function busyWorker(Client: typeof PubSub, enableExactlyOnceDelivery: bool
   const pubsub = new Client({ projectId: 'shop', apiEndpoint, emulatorMode: true });
   const [topic] = await pubsub.createTopic('jobs');
   await topic.createSubscription('jobs', { enableExactlyOnceDelivery });
-  const ptk = await connect({ projectId: 'shop', emulator, log: silentLog, pubsub });
+  const ptk = await connect({ projectId: 'shop', emulator, log: silentLog, pubsub, create: false });
   const emit = vi.spyOn(Object.getPrototypeOf(pubsub.subscription('jobs')), 'emit');
   onTestFinished(async () => {
     emit.mockRestore();
