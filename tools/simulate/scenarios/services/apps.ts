@@ -164,13 +164,13 @@ async function subscribe(world: World, app: App, subscriber: Subscriber): Promis
   if (!world.seen.subscribedAtMs.has(name)) world.seen.subscribedAtMs.set(name, world.sinceMs());
 }
 
-export function startApp(world: World, place: number): App {
+export function startApp(world: World, place: number, mayBeOld = true): App {
   const { plan, seen, apps, broker, queue, redis, sinceMs, tell } = world;
   const { places, subscribers, idle, maxAttempts } = plan.setup;
   const service = places[place] ?? 'billing';
   const name = `${service}-${'ABCD'[place]}${apps.filter((app) => app.place === place).length + 1}`;
   const skewMs = plan.skewsMs[place] ?? 0;
-  const machine = world.startMachine(name, skewMs);
+  const machine = world.startMachine(name, skewMs, mayBeOld);
   seen.machines.push(machine);
   tell(() => `${name} starts${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);
 

@@ -7,6 +7,7 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
+import { currentLibrary } from '../../toolkit/library.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { type App, createSubscription, startApp } from './apps.ts';
 import { createDatabase, type Database, watchDatabases } from './databases.ts';
@@ -128,6 +129,18 @@ function createWorld(plan: Plan, isTold: boolean): World {
   return world;
 }
 
+/**
+ * A restore can bring back a delayed message whose task has run. 0.7.0 never releases it, so a
+ * service that has only that version gets a process of the current one.
+ */
+function upgradeIfDelaysAreLeft(world: World, service: ServiceName): boolean {
+  const apps = world.openApps(service);
+  const isOld = apps.every(({ machine }) => machine.library !== currentLibrary);
+  if (!apps[0] || !isOld || waitingIn(world.databases[service]) === 0) return false;
+  world.apps.push(startApp(world, apps[0].place, false));
+  return true;
+}
+
 /** Services with separate databases exchange streams, through faults, restores and idle weeks. */
 export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const world = createWorld(plan, isTold);
@@ -162,7 +175,9 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     world.resumeTrouble(plan.troubledMs);
     await time.runUntil(time.nowMs() + plan.troubledMs);
   }
-  await runUntilQuiet(world, () => Object.values(leftIn(world)).every((count) => count === 0));
+  const isDone = () => Object.values(leftIn(world)).every((count) => count === 0);
+  await runUntilQuiet(world, isDone);
+  if (restore && upgradeIfDelaysAreLeft(world, restore.service)) await runUntilQuiet(world, isDone);
   const left = leftIn(world);
   if (idle) await runUntilQuiet(world, isAtRest);
   for (let round = 0; idle && round < 2; round++)
