@@ -11,7 +11,7 @@ import { currentLibrary } from './library.ts';
 const patienceMs = 5 * minute;
 const mostRepairs = 3;
 
-const isCurrent = ({ library }: Machine): boolean => library === currentLibrary;
+export const isCurrent = ({ library }: Machine): boolean => library === currentLibrary;
 
 /** `pubsub-toolkit delay repair`, with the version and the settings of a process. */
 export const repairOn = async (toolkit: Toolkit): Promise<unknown> =>
@@ -36,16 +36,16 @@ export function repairAfterRollback(
   { documents, all, time, tell }: Stage,
   { release, troubledMs }: Troubles,
   machines: () => readonly Machine[],
-  repair: (entry: StoredEntry) => void,
+  repair: (entry: StoredEntry, isLastTry: boolean) => void,
 ): void {
   if (!release) return;
   const generations = new Set<string>();
   const active = () => all<StoredEntry>('ptk-delays').filter(isActive);
-  const check = (id: string) => {
+  const check = (id: string, isLastTry: boolean) => {
     const entry = active().find((one) => one.id === id);
     if (!entry || entry.dueAt.toMillis() + patienceMs > time.nowMs()) return;
     tell(() => `an operator finds ${id} overdue`);
-    repair(entry);
+    repair(entry, isLastTry);
   };
   documents.onCommit('ptk-delays', () => {
     for (const { id, incarnation, generation, dueAt, failure } of active()) {
@@ -59,7 +59,7 @@ export function repairAfterRollback(
       if (!machines().filter(isCurrent).some(isWriter)) continue;
       const fromMs = Math.max(dueAt.toMillis(), startMs + troubledMs);
       for (let count = 1; count <= mostRepairs; count++)
-        time.at(fromMs + count * patienceMs, () => check(id));
+        time.at(fromMs + count * patienceMs, () => check(id, count === mostRepairs));
     }
   });
 }

@@ -125,6 +125,12 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
       ? about(outcome.effects, id).some(({ atMs }) => atMs <= untilMs)
       : isKeyHandled(outcome, id, untilMs);
   if (isDuplicate || isOverruled(outcome, command, id, 'skip')) return false;
+  // The message was published, but no worker ran, and the platform used up its delivery attempts.
+  const { delivery, deployments } = outcome.plan.setup;
+  const isDown = deployments.some(
+    ({ atMs, downMs }) => atMs <= command.endedAtMs && command.endedAtMs < atMs + downMs,
+  );
+  if (death?.reason === 'deliveries' && delivery !== 'pull' && isDown) return false;
   // A worker of the previous release does not find the record of an accepted conflict (docs/internals/formats.md).
   if (
     death?.reason === 'conflict' &&

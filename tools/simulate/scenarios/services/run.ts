@@ -7,7 +7,7 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
-import { currentLibrary } from '../../toolkit/library.ts';
+import { isCurrent } from '../../toolkit/rollback.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { type App, createSubscription, startApp } from './apps.ts';
 import { createDatabase, type Database, watchDatabases } from './databases.ts';
@@ -135,7 +135,7 @@ function createWorld(plan: Plan, isTold: boolean): World {
  */
 function upgradeIfDelaysAreLeft(world: World, service: ServiceName): boolean {
   const apps = world.openApps(service);
-  const isOld = apps.every(({ machine }) => machine.library !== currentLibrary);
+  const isOld = apps.every(({ machine }) => !isCurrent(machine));
   if (!apps[0] || !isOld || waitingIn(world.databases[service]) === 0) return false;
   world.apps.push(startApp(world, apps[0].place, false));
   return true;

@@ -23,16 +23,17 @@ export type ProcessParts = {
   readonly service: ServiceName;
   readonly skewMs: number;
   readonly relay: boolean;
+  readonly mayBeOld?: boolean;
 };
 
 /** Connects with the service's own queue and release, and without a dead-letter topic. */
 export function startProcess(
   world: World,
-  { name, service, skewMs, relay }: ProcessParts,
+  { name, service, skewMs, relay, mayBeOld }: ProcessParts,
 ): Process {
   const { plan, seen, broker, queue, tell } = world;
   const { stores, isCompact, subscribers, maxAttempts } = plan.setup;
-  const machine = world.startMachine(name, skewMs);
+  const machine = world.startMachine(name, skewMs, mayBeOld);
   seen.machines.push(machine);
   seen.serviceOf.set(name, service);
   tell(() => `${name} begins for ${service}${skewMs ? `, its clock ${skewMs} ms ahead` : ''}`);

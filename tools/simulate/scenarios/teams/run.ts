@@ -11,7 +11,7 @@ import { type Strike, strikesOn } from '../../engine/process-faults.ts';
 import { createQueue, type Queue } from '../../fakes/cloud-tasks.ts';
 import { type Broker, createBroker, type Published } from '../../fakes/pubsub.ts';
 import { releaseRouteOf } from '../../toolkit/connect.ts';
-import { repairAfterRollback, repairIfRolledBack } from '../../toolkit/rollback.ts';
+import { isCurrent, repairAfterRollback, repairIfRolledBack } from '../../toolkit/rollback.ts';
 import { minute, startMs } from '../basic/plan.ts';
 import { createSubscription } from './accounts.ts';
 import { type App, startApp } from './apps.ts';
@@ -20,6 +20,7 @@ import { startOnCall } from './on-call.ts';
 import { startOperators } from './operators.ts';
 import { nothingSeen, type Outcome, type Publication, type Seen } from './outcome.ts';
 import { type Item, itemsOf, type Plan } from './plan.ts';
+import { startProcess } from './process.ts';
 import { startPublishers } from './publishers.ts';
 
 /** What the processes, publishers and operators of one run of the two teams share. */
@@ -99,8 +100,20 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
     stage,
     plan,
     () => seen.machines,
-    ({ target }) =>
-      repairIfRolledBack(openApps(publishers[basename(target) as keyof typeof publishers])),
+    ({ id, target, failure }, isLastTry) => {
+      const service = publishers[basename(target) as keyof typeof publishers];
+      const owners = openApps(service);
+      // The upgrade step for an entry that the other service keeps trying.
+      if (isLastTry && failure && !owners.some(({ machine }) => isCurrent(machine)))
+        startProcess(world, {
+          name: `upgrade for ${id}`,
+          service,
+          skewMs: 0,
+          relay: true,
+          mayBeOld: false,
+        });
+      else repairIfRolledBack(owners);
+    },
   );
   startPublishers(world);
   startOperators(world);
