@@ -137,7 +137,7 @@ function upgradeIfDelaysAreLeft(world: World, service: ServiceName): boolean {
   const apps = world.openApps(service);
   const isOld = apps.every(({ machine }) => !isCurrent(machine));
   if (!apps[0] || !isOld || waitingIn(world.databases[service]) === 0) return false;
-  world.apps.push(startApp(world, apps[0].place, false));
+  startApp(world, apps[0].place, false);
   return true;
 }
 
