@@ -86,10 +86,8 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
 
   const lose = (why: 'time' | 'refused', text: string, options?: ErrorOptions) => {
     if (delivery.isSettled || !delivery.isExtended) return;
-    const reason = new Error(text, options);
     delivery.isExtended = false;
-    delivery.stop(reason);
-    parts.onLost(delivery, why, reason);
+    parts.onLost(delivery, why, new Error(text, options));
   };
   // The client records the receipt in wall-clock time and may buffer the delivery. From here on,
   // time is monotonic.

@@ -26,12 +26,18 @@ async function busyWorker(Client: typeof PubSub, enableExactlyOnceDelivery: bool
   });
   const finished = Promise.withResolvers<void>();
   const started: string[] = [];
-  const handle = ({ key }: { key: string }) => started.push(key) && finished.promise;
+  const signals: AbortSignal[] = [];
+  const handle = ({ key }: { key: string }, { signal }: { signal: AbortSignal }) =>
+    started.push(key) && signals.push(signal) && finished.promise;
   await ptk.subscribe('jobs', handle, { concurrency: 10 });
   const deliveries = () => emulator.pubsub.history().filter(({ kind }) => kind === 'delivered');
+  const received = () =>
+    emit.mock.calls.flatMap(([event, message]) => (event === 'message' ? [message] : []));
   return {
     emulator,
-    received: () => emit.mock.calls.filter(([event]) => event === 'message').length,
+    received: () => received().length,
+    /** Sends the extension that the client would send before the first delivery's deadline. */
+    extendFirst: () => received()[0].modAckWithResponse(60),
     /** Ends a delivery behind the worker's back, as a lost extension does. */
     async expireOne() {
       const ackIds = [emulator.pubsub.messages(name)[0]?.lease?.ackId ?? ''];
@@ -44,7 +50,9 @@ async function busyWorker(Client: typeof PubSub, enableExactlyOnceDelivery: bool
     },
     health: async () => (await ptk.health()).subscriptions[0]?.state,
     remove: () => pubsub.subscription('jobs').delete(),
+    recreate: () => topic.createSubscription('jobs', { enableExactlyOnceDelivery }),
     started,
+    signals,
     finish: finished.resolve,
     deliveries: () => deliveries().length,
     publish: (count: number) =>
@@ -95,4 +103,28 @@ describe.each([
     await vi.waitFor(async () => expect(await worker.health()).toBe('gone'), { timeout: hangMs });
     expect(emitWarning.mock.calls.filter((call) => /Overflow/.test(String(call)))).toEqual([]);
   });
+});
+
+test('a refused extension does not stop a handler, and the message is handled once', async () => {
+  const worker = await busyWorker(PubSub, true);
+  await worker.publish(1);
+  await vi.waitFor(() => expect(worker.started).toHaveLength(1), { timeout: hangMs });
+  await worker.expireOne();
+  await vi.waitFor(() => expect(worker.received()).toBe(2), { timeout: hangMs });
+  await expect(worker.extendFirst()).rejects.toThrow('INVALID');
+  expect(worker.signals[0]?.aborted).toBe(false);
+  worker.finish();
+  await vi.waitFor(() => expect(worker.emulator.pubsub.backlog(name)).toBe(0), { timeout: hangMs });
+  expect(worker.started).toHaveLength(1);
+});
+
+test('after an error has closed it, a full stream still reads the replacement of a delivery', async () => {
+  const worker = await busyWorker(PubSub, false);
+  await worker.remove();
+  await vi.waitFor(async () => expect(await worker.health()).toBe('gone'), { timeout: hangMs });
+  await worker.recreate();
+  await worker.publish(30);
+  await vi.waitFor(() => expect(worker.received()).toBe(24), { timeout: hangMs });
+  await worker.expireOne();
+  await vi.waitFor(() => expect(worker.received()).toBe(25), { timeout: hangMs });
 });

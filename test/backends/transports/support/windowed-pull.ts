@@ -1,5 +1,5 @@
 import { startSharedPull } from '../../../../src/shared/backends/transports/pull.ts';
-import { ack } from '../../../../src/shared/core/delivery.ts';
+import { ack, type Verdict } from '../../../../src/shared/core/delivery.ts';
 import { keptDeadLetters, silentLog } from '../../../../src/testing/doubles.ts';
 import { FakeSubscription } from '../../../support/fakes/fake-subscription.ts';
 import { manualSystem } from '../../../support/time/manual-system.ts';
@@ -26,7 +26,7 @@ export function windowedPull(concurrency: number) {
   const backlog: Sent[] = [];
   const unacked = new Set<Sent>();
   const peak = { messages: 0, bytes: 0 };
-  const running = new Map<string, () => void>();
+  const running = new Map<string, (verdict: Verdict) => void>();
   const clients: ReturnType<typeof newClient>[] = [];
   const nacked: string[] = [];
 
@@ -108,8 +108,7 @@ export function windowedPull(concurrency: number) {
     {
       subscription: extraStream(),
       extraStream,
-      handle: ({ messageId }) =>
-        new Promise((resolve) => running.set(messageId, () => resolve(ack('processed')))),
+      handle: ({ messageId }) => new Promise((resolve) => running.set(messageId, resolve)),
       deadLetters: keptDeadLetters(),
       system,
       log: silentLog,
@@ -147,10 +146,10 @@ export function windowedPull(concurrency: number) {
       return advance(1_000);
     },
     /** Ends the oldest running handlers. */
-    finish(count = Number.POSITIVE_INFINITY) {
+    finish(count = Number.POSITIVE_INFINITY, verdict: Verdict = ack('processed')) {
       for (const [id, end] of [...running].slice(0, count)) {
         running.delete(id);
-        end();
+        end(verdict);
       }
       return advance(200);
     },

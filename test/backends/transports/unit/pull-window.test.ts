@@ -1,4 +1,5 @@
 import { describe, expect, test } from 'vitest';
+import { nack } from '../../../../src/shared/core/delivery.ts';
 import { windowedPull } from '../support/windowed-pull.ts';
 
 const mostBytes = 50 * 2 ** 20;
@@ -26,6 +27,18 @@ describe('when Pub/Sub ends a stream', () => {
     await worker.publish(1);
     await worker.endStreams();
     expect(limitsOf(worker)).toEqual([203]);
+  });
+
+  test('a full worker opens a stream once a timer has nacked its deliveries', async () => {
+    const worker = windowedPull(100);
+    await worker.publish(1, 1, () => 'key');
+    await worker.finish(1, nack('failed'));
+    // These wait for the nacked message, which another worker gets.
+    await worker.publish(6, 9_000_000, () => 'key');
+    await worker.endStreams();
+    expect(limitsOf(worker)).toEqual([]);
+    await worker.advance(2_000);
+    expect([worker.held(), worker.streams().length]).toEqual([0, 1]);
   });
 
   test('an idle worker returns to one stream', async () => {
