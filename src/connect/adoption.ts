@@ -92,39 +92,34 @@ type Given = AdoptionOptions & {
  * @param options already validated individually
  * @throws INVALID_SETTINGS for an unsupported combination
  */
-export function checkAdoption({
-  transaction,
-  onOutage,
-  effects,
-  reconcile,
-  shadow,
-  rate,
-  fifo,
-}: Given): void {
+export function checkAdoption(
+  call: string,
+  { transaction, onOutage, effects, reconcile, shadow, rate, fifo }: Given,
+): void {
   if (transaction && onOutage === 'open')
     throw invalid(
-      "subscribe: onOutage: 'open' does not work with transaction: true, whose handler needs the store; remove one of them",
+      `${call}: onOutage: 'open' does not work with transaction: true, whose handler needs the store; remove one of them`,
     );
   if (transaction && (effects === 'external' || reconcile))
     throw invalid(
-      `subscribe: ${reconcile ? 'reconcile' : "effects: 'external'"} does not work with transaction: true, which may run the handler again at any time; remove one of them`,
+      `${call}: ${reconcile ? 'reconcile' : "effects: 'external'"} does not work with transaction: true, which may run the handler again at any time; remove one of them`,
     );
   if (reconcile && effects !== 'external')
-    throw invalid("subscribe: reconcile is called only with effects: 'external'; set that too");
+    throw invalid(`${call}: reconcile is called only with effects: 'external'; set that too`);
   if (shadow && (effects === 'external' || (onOutage === 'closed' && !transaction)))
     throw invalid(
-      `subscribe: ${effects === 'external' ? "effects: 'external'" : "onOutage: 'closed'"} does not work with shadow: true, which runs every message; set it when you remove shadow`,
+      `${call}: ${effects === 'external' ? "effects: 'external'" : "onOutage: 'closed'"} does not work with shadow: true, which runs every message; set it when you remove shadow`,
     );
   if (!rate) return;
-  checkValue('subscribe', 'rate.perSecond', rate.perSecond, perSecond);
+  checkValue(call, 'rate.perSecond', rate.perSecond, perSecond);
   if (transaction && rate.shared && (fifo?.commitEvery ?? 1) > 1)
     throw invalid(
-      'subscribe: fifo.commitEvery must be 1 with rate.shared, or a transaction would stay open during the turns of other workers',
+      `${call}: fifo.commitEvery must be 1 with rate.shared, or a transaction would stay open during the turns of other workers`,
     );
   const most = Math.max(Math.floor(rate.perSecond), 1);
   if (transaction && (fifo?.commitEvery ?? 1) > most)
     throw invalid(
-      `subscribe: fifo.commitEvery must be from 1 to ${most} at this rate.perSecond, or a transaction would wait for the rate`,
+      `${call}: fifo.commitEvery must be from 1 to ${most} at this rate.perSecond, or a transaction would wait for the rate`,
     );
 }
 

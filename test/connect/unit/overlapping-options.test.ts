@@ -46,3 +46,8 @@ test.each([{ effects: 'external' }, { onOutage: 'closed' }] as const)(
     );
   },
 );
+
+test('a refused combination names the call that was made', () => {
+  const options = { transaction: true, onOutage: 'open' } as const;
+  expect(() => checkedSubscribe('orders', options, 'receive')).toThrow(/^receive: onOutage/);
+});

@@ -19,6 +19,18 @@ describe.each(transports)('a shared rate in %s', (transport) => {
     expect(fleet.mostInTenSeconds()).toBeLessThanOrEqual(110);
   });
 
+  test('warns if a slow worker loses every reservation', async () => {
+    const fleet = rateFleet({ transport, perSecond: 10 });
+    const [slow, fast] = [await fleet.start(), await fleet.start()];
+    const warning = 'handlers wait: faster workers take all of the shared rate';
+    for (const worker of [slow, fast]) worker.keepBusy();
+    await fleet.service.advance(30_000);
+    expect(fleet.service.warnings).not.toContain(warning);
+    slow.delays.readMs = 1_200;
+    await fleet.service.advance(70_000);
+    expect(fleet.service.warnings).toContain(warning);
+  });
+
   test('is reached with database calls of 100 ms', async () => {
     const fleet = rateFleet({ transport, perSecond: 10, callMs: 100 });
     (await fleet.start()).keepBusy();
