@@ -29,6 +29,14 @@ export function releaseTimeOf(entry: Omit<WaitingEntry, 'key'>): number {
   return entry.dueAtMs + headStartMs(entry);
 }
 
+/**
+ * Whether a process that is denied the topic makes the entry `pending` again. It belongs to another
+ * service, which can then still cancel it, or create its task.
+ * @param found the entry before this process claimed it
+ */
+export const isRestoredIfDenied = (found: DelayRecord, ownQueues: readonly string[]): boolean =>
+  found.state === 'pending' && hasTask(found) && !ownQueues.includes(found.queue);
+
 /** How long to wait if the release of this entry fails. Each failure in a row doubles the wait. */
 export const backOffAfter = ({ runId, leaseMs }: Pick<DelayRecord, 'runId' | 'leaseMs'>): number =>
   Math.min(Math.max(runId === '' ? 2 * leaseMs : 0, defaultBackOff.minMs), defaultBackOff.maxMs);
