@@ -5,15 +5,20 @@ const otherQueue = { queues: ['projects/shop/locations/here/queues/other'] };
 
 /** A message whose task has not come, and a worker that has tried to publish it without the role. */
 async function deniedOnce(options: object) {
-  const service = virtualService();
-  const { start, settled, advance } = service;
+  const { start, settled, advance, keys, warnings } = virtualService();
   const publisher = start({ relay: false }).ptk;
   await settled(publisher.publish('orders', { key: 'a', text: 'a', delayMs: 60_000 }));
   const denied = Object.assign(start(options), { isDenied: true });
   await settled(denied.ptk.subscribe('parcels', () => {}));
   await advance(70_000);
-  expect(service.warnings).toContainEqual(expect.stringContaining('may not publish to a topic'));
-  return { ...service, cancel: () => settled(publisher.delays.cancel('orders/a')) };
+  expect(warnings).toContainEqual(expect.stringContaining('may not publish to a topic'));
+  return {
+    start,
+    settled,
+    advance,
+    keys,
+    cancel: () => settled(publisher.delays.cancel('orders/a')),
+  };
 }
 
 test('a denied worker of another service leaves the message pending', async () => {
