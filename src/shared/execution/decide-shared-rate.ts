@@ -47,8 +47,8 @@ export interface Reservation {
 }
 
 /**
- * A worker that is alone, and has used its last starts, takes a second of them. Otherwise it takes what it is likely to use, and
- * less the more is reserved already, so that the turns of many workers stay short.
+ * A worker that is alone, and has used its last starts, takes a second of them. Otherwise it takes
+ * what it is likely to use, and less the more is reserved already, so that turns stay short.
  */
 export function decideReservation(facts: ReservationFacts): Reservation {
   const { perSecond, record, nowMs, used, expired, waiting, readMs, writeMs } = facts;

@@ -1,4 +1,4 @@
-import { PubSub, type v1 } from '@google-cloud/pubsub';
+import { type Message, PubSub, type v1 } from '@google-cloud/pubsub';
 import { PubSub as OldestPubSub } from 'pubsub-oldest';
 import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { startEmulator } from '../../../../src/emulator/server.ts';
@@ -37,7 +37,7 @@ async function busyWorker(Client: typeof PubSub, enableExactlyOnceDelivery: bool
     emulator,
     received: () => received().length,
     /** Sends the extension that the client would send before the first delivery's deadline. */
-    extendFirst: () => received()[0].modAckWithResponse(60),
+    extendFirst: () => (received()[0] as Message).modAckWithResponse(60),
     /** Ends a delivery behind the worker's back, as a lost extension does. */
     async expireOne() {
       const ackIds = [emulator.pubsub.messages(name)[0]?.lease?.ackId ?? ''];
