@@ -31,6 +31,7 @@ import { checkReleaseWithoutQueue } from './release-check.ts';
 import { checkReleaseDatabase, recordReleaseDatabase } from './release-database.ts';
 import { type ReleaseServer, serveReleases } from './release-server.ts';
 import { createTaskCalls, type TaskCallsParts } from './task-calls.ts';
+import { topicDenialsOf } from './topic-access.ts';
 
 export type RuntimeDelays<Transaction> = ReturnType<typeof createRuntimeDelays<Transaction>>;
 export type DelayCommands = Awaited<ReturnType<RuntimeDelays<unknown>['commands']>>;
@@ -151,6 +152,7 @@ export function createRuntimeDelays<Transaction>(
     const resolved = resolveDelayParts(parts);
     const timed = <S extends object>(part: S) =>
       withStoreTimeouts(part, system.clock, resolved.storeTimeoutMs);
+    const denialOf = topicDenialsOf(context.broker, releasedQueues);
     source = createLedgerSource({
       ...resolved,
       waiting: store.waitingDelays,
@@ -158,7 +160,10 @@ export function createRuntimeDelays<Transaction>(
         registration.touch();
         const { claim } = await releaser();
         // Before the claim, after which a message can no longer be cancelled.
-        return context.projectGuard.actOn(stored.record.target, () => claim(stored));
+        return context.projectGuard.actOn(stored.record.target, async () => {
+          const denial = await denialOf(stored.record);
+          return denial ? () => Promise.reject(denial) : claim(stored);
+        });
       },
       alarm: alarmOf(context, (work) => work),
       roster: context.roster,

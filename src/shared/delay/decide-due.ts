@@ -29,13 +29,10 @@ export function releaseTimeOf(entry: Omit<WaitingEntry, 'key'>): number {
   return entry.dueAtMs + headStartMs(entry);
 }
 
-/**
- * Whether a process that is denied the topic makes the entry `pending` again. It belongs to another
- * service, which can then still cancel it, or create its task.
- * @param found the entry before this process claimed it
- */
-export const isRestoredIfDenied = (found: DelayRecord, ownQueues: readonly string[]): boolean =>
-  found.state === 'pending' && hasTask(found) && !ownQueues.includes(found.queue);
+export const belongsToAnotherService = (
+  entry: Pick<DelayRecord, 'queue'>,
+  ownQueues: readonly string[],
+): boolean => hasTask(entry) && !ownQueues.includes(entry.queue);
 
 /** How long to wait if the release of this entry fails. Each failure in a row doubles the wait. */
 export const backOffAfter = ({ runId, leaseMs }: Pick<DelayRecord, 'runId' | 'leaseMs'>): number =>

@@ -64,8 +64,8 @@ export function tombstonesOf(
 
 /**
  * A delay ledger entry (**wire**): the message delayed under an id. The state changes from
- * `pending` to `releasing` before anything is published, and changes back within a generation only
- * if its one publish was denied, so a confirmed cancellation always holds.
+ * `pending` to `releasing` before anything is published, and never changes back within a
+ * generation, so a confirmed cancellation always holds.
  */
 export type DelayRecord = Revised & {
   readonly v: 1;

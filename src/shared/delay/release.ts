@@ -26,7 +26,7 @@ import {
   keyAtRelease,
   recurring,
 } from './decide.ts';
-import { backOffAfter, isRestoredIfDenied } from './decide-due.ts';
+import { backOffAfter } from './decide-due.ts';
 import type {
   DispatchedTask,
   ReadTask,
@@ -149,13 +149,7 @@ export function createReleaser(parts: ReleaseParts & QueueChoice) {
       throw error;
     });
     if (put.kind === 'outdated') return void leave();
-    const own = {
-      ...put,
-      record,
-      nowMs: stored.nowMs,
-      backOffMs: backOffAfter(stored.record),
-      isRestoredIfDenied: isRestoredIfDenied(stored.record, resolved.queues),
-    };
+    const own = { ...put, record, nowMs: stored.nowMs, backOffMs: backOffAfter(stored.record) };
     return async (): Promise<Released> => {
       const end = await publishEntry(releasing, () => taskOf(record), own).finally(leave);
       return end.kind === 'outdated' ? { kind: 'ended' } : end;
@@ -304,7 +298,6 @@ type ClaimedEntry = {
   readonly nowMs: number;
   /** The wait after a failure. */
   readonly backOffMs: number;
-  readonly isRestoredIfDenied?: boolean;
 };
 /** Another run holds the entry now. */
 type Outdated = { readonly kind: 'outdated'; readonly current: Stored<DelayRecord> | undefined };
@@ -348,11 +341,8 @@ async function publishEntry(
     } catch (failure) {
       // A denied process keeps no other from the entry.
       const leaseMs = lacksRole(failure) ? 0 : claim.backOffMs;
-      const isRestored = claim.isRestoredIfDenied && lacksRole(error);
       await putOwn(parts, claim, (own) =>
-        isRestored && own.rev === record.rev
-          ? freed(own, { state: 'pending' })
-          : freed(own, { failure: releaseFailureOf(failure), leaseMs }),
+        freed(own, { failure: releaseFailureOf(failure), leaseMs }),
       ).catch(
         logFailure(log, 'warn', 'entry not freed; its lease will end', { delayId: record.id }),
       );

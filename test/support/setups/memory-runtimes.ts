@@ -223,6 +223,7 @@ export function virtualService({
       broker: {
         publisher: { publish },
         getTopic: (name: string) => lookUp(name, () => ({})),
+        mayPublish: (name: string) => lookUp(name, () => !state.isDenied),
         createSubscription,
         subscription,
         pull,

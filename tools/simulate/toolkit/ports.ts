@@ -16,6 +16,8 @@ export type Services = ClientSettings & {
   readonly broker: Broker;
   /** The broker's publisher, with the dead-letter topic added. */
   readonly publisher: Publisher;
+  /** Absent if the account may publish to every topic. */
+  mayPublish?(topic: string): boolean;
   readonly queue: Pick<Queue, 'schedulerFor'>;
   /** Absent for an account that may create no subscription. */
   readonly createSubscription?: (name: string) => void;
@@ -82,6 +84,7 @@ export function hostOf(machine: Machine, services: Services, output: Log): Host 
     broker: {
       publisher: machine.reach(services.publisher, 'SERVICE_UNAVAILABLE'),
       getTopic: lookUp,
+      mayPublish: async (topic) => services.mayPublish?.(topic) ?? true,
       subscription: (name) => ({
         name,
         getMetadata: () =>

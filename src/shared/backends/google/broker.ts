@@ -40,6 +40,8 @@ export function schemaSettingsOf(response: unknown): SchemaSettings | undefined 
 export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
+  /** False also if the topic does not exist. The call needs no role. */
+  mayPublish(topic: string): Promise<boolean>;
   createTopic(name: string): Promise<unknown>;
   /** Newest first. Without it no message is checked against a schema before it is published. */
   schemaRevisions?(schema: string): Promise<readonly SchemaRevision[]>;
@@ -77,6 +79,9 @@ export const pubsubSettings = (projectId: string, emulatorHost: string | undefin
 const snapshotLifetimeMs = 7 * 86_400_000;
 /** A seek acks every earlier message, so it keeps this distance from the backlog. */
 const backlogMarginMs = 60_000;
+
+const publishPermission = 'pubsub.topics.publish';
+const permissionCheckMs = 5_000;
 
 type PubsubBrokerParts = {
   readonly projectId: string;
@@ -128,6 +133,11 @@ export function pubsubBroker({
   return {
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
+    async mayPublish(name) {
+      const { iam } = (await client()).topic(name);
+      const [held] = await iam.testPermissions([publishPermission], { timeout: permissionCheckMs });
+      return held[publishPermission] === true;
+    },
     createTopic: async (name) => (await client()).createTopic(name),
     async schemaRevisions(name) {
       const schemas = await (await client()).getSchemaClient();

@@ -54,6 +54,7 @@ export function servicesFor(world: World, service: ServiceName): Services {
     documents,
     redis,
     broker,
+    mayPublish: (topic) => !foreignTopics.includes(fullTopicName(topic, projectId)),
     publisher: {
       async publish(name, messages) {
         const topic = fullTopicName(name, projectId);
