@@ -1,4 +1,8 @@
-import { type DeliveryContext, nackRunningDuplicate } from '../core/delivery.ts';
+import {
+  type DeliveryContext,
+  nackRunningDuplicate,
+  type ReleasableSlot,
+} from '../core/delivery.ts';
 import type { Clock } from '../core/ports.ts';
 import { notStarted, outcomeOf } from '../execution/decide.ts';
 import type { Outcome } from '../execution/job.ts';
@@ -10,26 +14,43 @@ import { type DedupDelivery, type DuplicateParts, duplicateOf, isSameNumber } fr
  */
 const pushWaitMs = 5_000;
 
+/** A pulled duplicate waits in its slot for this long. Most runs end sooner. */
+const slotWaitMs = 1_000;
+
 /**
  * Waits for another run of the same key.
  * @returns `undefined` if the signal aborts first, or a push has waited too long
  */
-export const waitForRun = <T>(
+export async function waitForRun<T>(
   clock: Clock,
-  { signal, deliverySource }: DeliveryContext,
+  context: DeliveryContext,
   run: Promise<T>,
-): Promise<T | undefined> =>
-  new Promise((resolve, reject) => {
-    const leave = () => resolve(undefined);
-    if (signal.aborted) return leave();
-    const cancel = deliverySource === 'pull' ? undefined : clock.after(pushWaitMs, leave);
-    signal.addEventListener('abort', leave, { once: true });
-    const cleanUp = () => {
-      cancel?.();
-      signal.removeEventListener('abort', leave);
-    };
-    run.finally(cleanUp).then(resolve, reject);
+): Promise<T | undefined> {
+  const { signal } = context;
+  if (signal.aborted) return undefined;
+  const { promise: left, resolve } = Promise.withResolvers<undefined>();
+  const giveUp = () => resolve(undefined);
+  let released: ReleasableSlot | undefined;
+  const releaseSlot = () => {
+    // A stream decides about the slots of its messages itself.
+    const slot = context.deliveryOrdering === 'stream' ? undefined : context.aside?.();
+    if (context.hasNoSlot || !slot?.hasRoom()) return;
+    slot.leave();
+    released = slot;
+  };
+  const cancel =
+    context.deliverySource === 'pull'
+      ? clock.after(slotWaitMs, releaseSlot)
+      : clock.after(pushWaitMs, giveUp);
+  signal.addEventListener('abort', giveUp);
+  const ended = await Promise.race([run, left]).finally(() => {
+    cancel();
+    signal.removeEventListener('abort', giveUp);
   });
+  if (!released) return ended;
+  await released.back();
+  return signal.aborted ? undefined : ended;
+}
 
 /**
  * Settles a delivery by the run that this process already has for its key.

@@ -29,6 +29,36 @@ test.each([
   expect([ended, service.nacked]).toEqual([keys.map((key) => [key, false]), []]);
 });
 
+test('duplicates that wait for a long run leave their slots to other messages', async () => {
+  const service = virtualService();
+  const { ptk } = service.start();
+  const started: string[] = [];
+  const handle = ({ key }: { key: string }) =>
+    started.push(key) && service.pause(key === 'slow' ? hour : 10);
+  await service.settled(ptk.subscribe('orders', handle, { ...rarely, concurrency: 2 }));
+  for (const key of ['slow', 'slow', 'slow', 'quick'])
+    await service.deliver('orders', [{ data: new Uint8Array(), attributes: { 'ptk-key': key } }]);
+  await service.advance(3_000);
+  expect([started, service.unacked()]).toEqual([['slow', 'quick'], 3]);
+  await service.advance(hour);
+  expect([started, service.unacked(), service.nacked]).toEqual([['slow', 'quick'], 0, []]);
+});
+
+test('a duplicate that waits without a slot is nacked by a pause, and the run goes on', async () => {
+  const service = virtualService();
+  const { ptk } = service.start();
+  const signals: AbortSignal[] = [];
+  const handle = (_: unknown, { signal }: { signal: AbortSignal }) =>
+    signals.push(signal) && service.pause(60_000);
+  const subscribed = await service.settled(ptk.subscribe('orders', handle));
+  const copy = { data: new Uint8Array(), attributes: { 'ptk-key': 'slow' } };
+  await service.deliver('orders', [copy, copy]);
+  await service.advance(3_000);
+  subscribed.pause();
+  await service.advance(3_000);
+  expect([service.nacked, signals.map(({ aborted }) => aborted)]).toEqual([['slow'], [false]]);
+});
+
 test('without timeoutMs, a handler is aborted after a day', async () => {
   const service = virtualService();
   const { ptk } = service.start();
