@@ -13,7 +13,7 @@ import { mostWithin } from '../../../support/time/most-within.ts';
 import { hangMs, until } from '../../../support/time/until.ts';
 import { watchedPostgres } from '../support/postgres-watched.ts';
 import type { Plan, Report } from '../support/rate-worker.ts';
-import { buildOf, startMigrate } from '../support/upgrade/fleet.ts';
+import { buildOf, startCommand } from '../support/upgrade/fleet.ts';
 
 const projectId = 'shop';
 const perSecond = 20;
@@ -60,7 +60,7 @@ test('four workers keep to a shared rate while they are replaced, and handle eve
     GOOGLE_CLOUD_PROJECT: projectId,
     METADATA_SERVER_DETECTION: 'none',
   };
-  await startMigrate('current', { ...env, DATABASE_URL: database.ownerUrl }).done;
+  await startCommand('current', 'migrate', { ...env, DATABASE_URL: database.ownerUrl }).done;
   await owner.query('CREATE TABLE handled (key text)');
   await database.grant();
 

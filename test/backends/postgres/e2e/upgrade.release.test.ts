@@ -28,7 +28,7 @@ import {
   watchedPostgres,
 } from '../support/postgres-watched.ts';
 import { copyRows } from '../support/upgrade/copy-rows.ts';
-import { startMigrate, type Worker, workersOn } from '../support/upgrade/fleet.ts';
+import { startCommand, type Worker, workersOn } from '../support/upgrade/fleet.ts';
 import {
   consumers,
   liveStreams,
@@ -181,7 +181,7 @@ async function startFleet(first: Version) {
     METADATA_SERVER_DETECTION: 'none',
   };
   const migrate = (version: Version) =>
-    startMigrate(version, { ...env, DATABASE_URL: database.ownerUrl });
+    startCommand(version, 'migrate', { ...env, DATABASE_URL: database.ownerUrl });
   const { slow, logged, onReport } = observations();
   const start = workersOn(database.serviceUrl, env, onReport);
   const figures: string[] = [];
@@ -230,6 +230,19 @@ async function startFleet(first: Version) {
     [older, newer] = [newer, await start(version)];
     await newer.tell('publish');
     await leaving.stop();
+  }
+
+  /** The changelog's step after a rollback. The entries are made older, which saves its minute. */
+  async function repairDelays() {
+    await tellAll('rest');
+    await owner.query(
+      "UPDATE pubsub_toolkit.delays SET written_at = written_at - interval '1 minute'",
+    );
+    const variables = { ...env, STORE: 'postgres', DATABASE_URL: database.serviceUrl };
+    const { lines, done } = startCommand(previousRelease, 'delay repair', variables);
+    await done;
+    figures.push(`delay repair: ${lines.at(-1)}`);
+    await tellAll('publish');
   }
 
   const publishCopy = ({ text, attributes }: Pick<SlowRun, 'text' | 'attributes'>) =>
@@ -316,6 +329,7 @@ async function startFleet(first: Version) {
     endStep,
     tellAll,
     replaceOldest,
+    repairDelays,
     runSlowHandlers,
     expectDrained,
     stopAll: () => Promise.all([older.stop(), newer.stop()]),
@@ -372,6 +386,7 @@ test(`a rolling upgrade from ${previousRelease} and a rollback lose, repeat and 
     await endStep(`${title}, both versions`);
     await fleet.replaceOldest(version);
     await fleet.untilBooked(40);
+    if (version === previousRelease) await fleet.repairDelays();
     await endStep(`${title}, ${version} alone`);
   }
   const { crossings, longWaits } = await fleet.expectDrained();

@@ -8,7 +8,7 @@ import { startNode } from '../../../../support/processes/node-process.ts';
 import { hangMs, until } from '../../../../support/time/until.ts';
 import { ledgerFaults, ledgerTables } from '../postgres-ledger.ts';
 import { watchedPostgres } from '../postgres-watched.ts';
-import { buildOf, startMigrate } from '../upgrade/fleet.ts';
+import { buildOf, startCommand } from '../upgrade/fleet.ts';
 import { type Command, ledger, type Mode, modes, type Plan, type Report } from './plan.ts';
 
 export type Order = {
@@ -98,7 +98,7 @@ export async function startService(copiesOf = (order: Order, _n: number) => [ord
     GOOGLE_CLOUD_PROJECT: projectId,
     METADATA_SERVER_DETECTION: 'none',
   };
-  await startMigrate('current', { ...env, DATABASE_URL: database.ownerUrl }).done;
+  await startCommand('current', 'migrate', { ...env, DATABASE_URL: database.ownerUrl }).done;
   await owner.query(ledgerTables);
   await database.grant();
 

@@ -12,14 +12,14 @@ const pauseMs = searchSize({ usual: 1_000, search: 150 });
 
 export const buildOf = (version: Version) => join(builtPackage(version), 'dist/src');
 
-/** Starts a version's `migrate` command. `lines` collects its output. */
-export function startMigrate(version: Version, env: Variables) {
+/** Starts a command of a version. `lines` collects its output. */
+export function startCommand(version: Version, command: string, env: Variables) {
   const lines: string[] = [];
-  const args = [join(buildOf(version), 'cli/main.js'), 'migrate'];
+  const args = [join(buildOf(version), 'cli/main.js'), ...command.split(' ')];
   const { child, ended } = startNode({ args, env }, (line) => void lines.push(line));
   onTestFinished(() => void child.kill('SIGKILL'));
   const done = ended.then(({ code }) => {
-    if (code !== 0) throw new Error(`migrate ended with ${code}: ${lines.join('\n')}`);
+    if (code !== 0) throw new Error(`${command} ended with ${code}: ${lines.join('\n')}`);
   });
   done.catch(() => {});
   return { lines, done };

@@ -130,5 +130,7 @@ for await (const command of createInterface({ input: process.stdin })) {
   report({ said: 'done' });
 }
 await stopPublishing();
+// Another worker must release this message.
+await publishIn('COMMIT', [{ key: `${name}/last`, text: 'order', delayMs: 2_000 }]);
 await ptk.close();
 await pool.end();
