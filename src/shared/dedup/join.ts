@@ -34,11 +34,12 @@ export async function waitForRun<T>(
   const releaseSlot = () => {
     // A stream decides about the slots of its messages itself.
     const slot = context.deliveryOrdering === 'stream' ? undefined : context.aside?.();
-    if (context.hasNoSlot || !slot?.hasRoom()) return;
-    slot.leave();
-    released = slot;
+    if (!slot || context.hasNoSlot) return;
+    if (slot.hasRoom()) released = slot;
+    else cancel = clock.after(slotWaitMs, releaseSlot);
+    released?.leave();
   };
-  const cancel =
+  let cancel =
     context.deliverySource === 'pull'
       ? clock.after(slotWaitMs, releaseSlot)
       : clock.after(pushWaitMs, giveUp);

@@ -29,20 +29,31 @@ test.each([
   expect([ended, service.nacked]).toEqual([keys.map((key) => [key, false]), []]);
 });
 
-test('duplicates that wait for a long run leave their slots to other messages', async () => {
-  const service = virtualService();
-  const { ptk } = service.start();
-  const started: string[] = [];
-  const handle = ({ key }: { key: string }) =>
-    started.push(key) && service.pause(key === 'slow' ? hour : 10);
-  await service.settled(ptk.subscribe('orders', handle, { ...rarely, concurrency: 2 }));
-  for (const key of ['slow', 'slow', 'slow', 'quick'])
-    await service.deliver('orders', [{ data: new Uint8Array(), attributes: { 'ptk-key': key } }]);
-  await service.advance(3_000);
-  expect([started, service.unacked()]).toEqual([['slow', 'quick'], 3]);
-  await service.advance(hour);
-  expect([started, service.unacked(), service.nacked]).toEqual([['slow', 'quick'], 0, []]);
-});
+test.each([0, 2_000])(
+  'duplicates of a long run leave their slots, after a pause of %d ms',
+  async (pauseMs) => {
+    const service = virtualService();
+    const { ptk } = service.start();
+    const started: string[] = [];
+    const handle = ({ key }: { key: string }) =>
+      started.push(key) && service.pause(key === 'slow' ? hour : 10);
+    const subscribed = await service.settled(
+      ptk.subscribe('orders', handle, { ...rarely, concurrency: 2 }),
+    );
+    const copyOf = (key: string) => ({ data: new Uint8Array(), attributes: { 'ptk-key': key } });
+    await service.deliver('orders', ['slow', 'slow'].map(copyOf));
+    await service.advance(400);
+    if (pauseMs > 0) subscribed.pause();
+    await service.advance(pauseMs);
+    subscribed.resume();
+    await service.advance(100);
+    await service.deliver('orders', ['slow', 'quick'].map(copyOf));
+    await service.advance(3_000);
+    expect([started, service.unacked()]).toEqual([['slow', 'quick'], 3]);
+    await service.advance(hour);
+    expect([started, service.unacked(), service.nacked]).toEqual([['slow', 'quick'], 0, []]);
+  },
+);
 
 test('a duplicate that waits without a slot is nacked by a pause, and the run goes on', async () => {
   const service = virtualService();
