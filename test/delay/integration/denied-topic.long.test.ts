@@ -12,6 +12,7 @@ const roles = ['datastore.user', 'pubsub.subscriber', 'pubsub.viewer', 'cloudtas
 test.each([
   ['without the role leaves it pending', [], 'pending', 1],
   ['with the role publishes it', ['pubsub.publisher'], 'fired', 0],
+  ['records the failure if the topic is gone', ['pubsub.publisher'], 'releasing', 0],
 ])("if a message's task is late, another service %s", async (_, more, state, warningCount) => {
   const emulator = await startEmulator({ strict: true });
   onTestFinished(() => emulator.close());
@@ -30,6 +31,7 @@ test.each([
   const tasks = tasksClient(emulator.tasks.address);
   await tasks.pauseQueue({ name: queueOf('own') }).finally(() => tasks.close());
   await owner.delays.reschedule('a', { delayMs: 100 });
+  if (state === 'releasing') await owner.pubsub.topic('reports').delete();
 
   const bindings = [...roles, ...more].map((role) => ({ role: `roles/${role}` }));
   const { env } = await emulator.account('other@shop.iam.gserviceaccount.com', bindings);

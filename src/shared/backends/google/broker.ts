@@ -1,7 +1,14 @@
 import type { PubSub } from '@google-cloud/pubsub';
 import type { Publisher, System, TaskEndpoint } from '../../core/ports.ts';
 import type { PulledSubscription, ReadSubscription } from '../../core/pubsub-client.ts';
-import { forEmulator, keepalive, untilConnected, withoutChannelz } from './grpc.ts';
+import {
+  codeOf,
+  forEmulator,
+  grpcCode,
+  keepalive,
+  untilConnected,
+  withoutChannelz,
+} from './grpc.ts';
 import { publisherOver } from './pubsub.ts';
 import { publisherClientOf } from './pubsub-internals.ts';
 import { restPublisher, restSubscription } from './pubsub-rest.ts';
@@ -40,7 +47,7 @@ export function schemaSettingsOf(response: unknown): SchemaSettings | undefined 
 export interface Broker {
   readonly publisher: Publisher;
   getTopic(name: string): Promise<unknown>;
-  /** False also if the topic does not exist. The call needs no role. */
+  /** False if this account lacks the permission, unless it can see that the topic is missing. */
   mayPublish(topic: string): Promise<boolean>;
   createTopic(name: string): Promise<unknown>;
   /** Newest first. Without it no message is checked against a schema before it is published. */
@@ -134,9 +141,14 @@ export function pubsubBroker({
     publisher: rest ? restPublisher(rest, projectId, byClient) : byClient,
     getTopic: async (name) => (await client()).topic(name).getMetadata(),
     async mayPublish(name) {
-      const { iam } = (await client()).topic(name);
-      const [held] = await iam.testPermissions([publishPermission], { timeout: permissionCheckMs });
-      return held[publishPermission] === true;
+      const [topic, limit] = [(await client()).topic(name), { timeout: permissionCheckMs }];
+      const [held] = await topic.iam.testPermissions([publishPermission], limit);
+      if (held[publishPermission]) return true;
+      // Nobody has a permission on a missing topic.
+      return topic.getMetadata(limit).then(
+        () => false,
+        (error: unknown) => codeOf(error) === grpcCode.notFound,
+      );
     },
     createTopic: async (name) => (await client()).createTopic(name),
     async schemaRevisions(name) {
