@@ -65,7 +65,7 @@ function setUp() {
       store: async () =>
         opened?.migrate?.().then(() => opened) ??
         firestoreStore(project.firestore, patientSystem.clock),
-      broker: { publisher, getTopic: async () => ({}) } as never,
+      broker: { publisher, getTopic: async () => ({}), mayPublish: async () => true } as never,
       tasks: { schedulerFor, getQueue: async () => ({}), load: async () => {} } as never,
       system: patientSystem,
       log,

@@ -39,7 +39,7 @@ async function fleet(options: PostgresOptions = {}) {
     const store = unmigratedStore(settings, recordingPool(sent));
     const runtime = createRuntime(configOfOptions({ projectId: 'shop' }, {}), {
       store: async () => store,
-      broker: { publisher, getTopic: async () => ({}) } as never,
+      broker: { publisher, getTopic: async () => ({}), mayPublish: async () => true } as never,
       tasks: { schedulerFor: () => ({}), load: async () => {} } as never,
       system,
       log: silentLog,
