@@ -2,7 +2,7 @@ import { isAbsolute, join } from 'node:path';
 import { rolldown } from 'rolldown';
 
 /** Dependencies that have no CommonJS build. They are bundled unmodified. */
-const esmOnly = /^(@exodus\/bytes|canonicalize|strip-json-comments)(\/|$)/;
+const esmOnly = /^(@exodus\/bytes|canonicalize|parse-duration-ms|strip-json-comments)(\/|$)/;
 
 /**
  * Converts the built library to CommonJS, for loaders that can neither require nor import an ES

@@ -49,7 +49,7 @@ async function runDoctor(subject: string, outputs: object, parts: DoctorParts): 
     // A user's credentials may name a quota project in which the APIs are disabled.
     GOOGLE_CLOUD_QUOTA_PROJECT: projectId,
   };
-  const flags = ['--live', '--json', '--timeout', '180', '--terraform', file];
+  const flags = ['--live', '--json', '--timeout', '3m', '--terraform', file];
   const args = [join(repository, cliPath), 'doctor', ...flags];
   const result = await runProgram(process.execPath, args, { env, cwd: folder, signal });
   const hasFindings = result.code === 1 && result.stdout.startsWith('{"doctor"');

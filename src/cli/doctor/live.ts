@@ -1,3 +1,4 @@
+import { durationMsOf } from '../../operator/typed-time.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import { servicesWith, warnOfStoppedEmulator } from '../../runtime/local/listening.ts';
 import { findProject, openRuntime } from '../../runtime/open.ts';
@@ -192,12 +193,12 @@ export async function runLive({
 }
 
 /** @throws UsageError */
-function timeoutOf(seconds = '60'): number {
-  if (!/^\d+$/.test(seconds) || Number(seconds) < 1 || Number(seconds) > 3_600)
-    throw new UsageError(
-      `--timeout is ${JSON.stringify(seconds)}; it must be a whole number of seconds from 1 to 3600`,
-    );
-  return Number(seconds) * 1_000;
+function timeoutOf(text = '60s'): number {
+  const timeoutMs = Math.ceil(durationMsOf(text));
+  if (timeoutMs >= 1_000 && timeoutMs <= 3_600_000) return timeoutMs;
+  throw new UsageError(
+    `--timeout is ${JSON.stringify(text)}; it must be a duration with its unit, from 1s to 1h, such as 300s`,
+  );
 }
 
 /**

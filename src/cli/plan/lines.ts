@@ -19,7 +19,8 @@ const timeUnits = [
 
 function time(ms: number): string {
   const [unit, size] = timeUnits.find(([, least]) => ms >= least) ?? ['ms', 1];
-  return `${amount(ms / size)} ${unit}`;
+  // Without a thousands separator, which the duration flags refuse.
+  return `${amount(ms / size).replaceAll(',', '')} ${unit}`;
 }
 
 const columns: typeof alignedLines = (sides, rows) =>

@@ -1,3 +1,5 @@
+import { durationMsOf } from '../../operator/typed-time.ts';
+
 /** Parsers for a plain number with a unit. Each parser returns NaN for invalid text. */
 
 export const dayMs = 86_400_000;
@@ -6,15 +8,8 @@ export const monthMs = 730 * 3_600_000;
 
 type Units = readonly (readonly [spellings: RegExp, size: number])[];
 
-const times: Units = [
-  [/^(ms|msecs?|milliseconds?)$/i, 1],
-  [/^(s|secs?|seconds?)$/i, 1_000],
-  // Lower case only, because a capital M may mean a month.
-  [/^m$/, 60_000],
-  [/^(mins?|minutes?)$/i, 60_000],
-  [/^(h|hrs?|hours?)$/i, 3_600_000],
-  [/^(d|days?)$/i, dayMs],
-  [/^(w|weeks?)$/i, 7 * dayMs],
+/** The periods of a rate that are not durations, because their length varies. */
+const calendarPeriods: Units = [
   [/^(mo|months?)$/i, monthMs],
   [/^(y|years?)$/i, 12 * monthMs],
 ];
@@ -43,12 +38,13 @@ function withUnit(text: string, units: Units): number {
 
 export const countOf = (text: string): number => withUnit(text, multiples);
 export const bytesOf = (text: string): number => Math.ceil(withUnit(text, sizes));
-export const millisecondsOf = (text: string): number => withUnit(text, times);
 
 /** Parses a rate such as `50`, `600/min` or `2M/day`. */
 export function perSecondOf(text: string): number {
   const [, amount = text, unit = 's'] = /^(.*)\/(\D+)$/.exec(text) ?? [];
-  return (countOf(amount) * 1_000) / millisecondsOf(`1${unit}`);
+  return (
+    (countOf(amount) * 1_000) / (durationMsOf(`1${unit}`) || withUnit(`1${unit}`, calendarPeriods))
+  );
 }
 
 /**

@@ -1,3 +1,4 @@
+import { durationMsOf } from '../../operator/typed-time.ts';
 import { topicName } from '../../shared/core/names.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
@@ -94,19 +95,11 @@ export function checkedReason(text: string): Reason {
   throw new UsageError('--reason is empty; it must be a reason such as attempts or conflict');
 }
 
-const unitMs: Readonly<Record<string, number>> = {
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
-
 function checkedAge(text: string | undefined): number {
-  if (text === undefined) return 0;
-  const [, count, unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  if (count === undefined)
+  const ageMs = text === undefined ? 0 : durationMsOf(text);
+  if (Number.isNaN(ageMs))
     throw new UsageError(
-      `--older-than is "${text}"; it must be a number of s, m, h or d, such as 90s or 2d`,
+      `--older-than is "${text}"; it must be a duration with its unit, such as 90s, 1h30m or 2d`,
     );
-  return Number(count) * (unitMs[unit] ?? 0);
+  return ageMs;
 }

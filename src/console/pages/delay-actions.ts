@@ -1,4 +1,5 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
+import { dueOfText } from '../../operator/typed-time.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import { isAsking, question } from '../view/confirm.ts';
@@ -74,7 +75,7 @@ const reschedule = oncePerForm((view, form) =>
     if (isAsking(form)) return dueNowQuestion(view, form, current);
     const end = await view.delays.rescheduleSeen(
       id,
-      at === 'same' ? current.dueAtMs : at === 'now' ? 'PT0S' : atOf(at),
+      at === 'same' ? current.dueAtMs : dueOfText('the new due time', at),
       { generation },
     );
     if (end.outcome !== 'rescheduled')
@@ -118,14 +119,5 @@ const dueNowQuestion = (
     consequence: `It is published at once instead of at its due time${recurrence ? ', and keeps repeating' : ''}. This cannot be undone.`,
     label: 'Due now',
   });
-
-/**
- * Converts a duration such as `2h` to the library's notation, `PT2H`. Other text is only trimmed.
- */
-export function atOf(text: string): string {
-  const [, count, unit = ''] = /^(\d{1,9})\s*(s|m|min|h|d)$/.exec(text.trim()) ?? [];
-  if (count === undefined) return text.trim();
-  return unit === 'd' ? `P${count}D` : `PT${count}${unit.charAt(0).toUpperCase()}`;
-}
 
 export const delayActions = { 'delay.cancel': cancel, 'delay.reschedule': reschedule };

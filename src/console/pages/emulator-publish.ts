@@ -1,9 +1,9 @@
+import { dueOfText } from '../../operator/typed-time.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
 import { facts, instant, linkTo } from '../view/parts.ts';
 import type { ActionResult, View } from '../view/view.ts';
-import { atOf } from './delay-actions.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
 import { oncePerForm } from './form-once.ts';
@@ -67,7 +67,7 @@ async function published(view: View, form: URLSearchParams): Promise<ActionResul
   await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
   const { dueAtMs } = await view.delays.schedule(
     { ...draft, target: topic },
-    { id, at: atOf(due) },
+    { id, at: dueOfText('the due time', due) },
   );
   const entry = linkTo('delayed', { id }, 'delayed');
   return {

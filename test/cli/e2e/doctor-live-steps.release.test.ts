@@ -141,8 +141,8 @@ if (onFirestore) {
 test.each([
   [['--topic', 'orders'], '--topic needs --live'],
   [['--timeout', '5'], '--timeout needs --live'],
-  [['--live', '--timeout', '0'], 'from 1 to 3600'],
-  [['--live', '--timeout', '1s'], 'from 1 to 3600'],
+  [['--live', '--timeout', '0s'], 'from 1s to 1h'],
+  [['--live', '--timeout', '300'], 'a duration with its unit'],
   [['--live', '--probe-topic', 'orders'], 'must have "probe" in its name'],
   [['--live', '--probe-topic', 'probes', '--subscription', 'probes'], 'serve nothing else'],
   [['--live', '--impersonate-service-account', 'a@example.com'], 'is for Google Cloud'],

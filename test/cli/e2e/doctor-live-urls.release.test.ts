@@ -239,7 +239,7 @@ test.each(['SIGINT', 'SIGKILL'] as const)(
 test('a URL that never responds fails the step, and its task is deleted', async () => {
   const { args, env, leftovers } = await deployService(onTestFinished, { path: '/hangs' });
   const lines: string[] = [];
-  await runCli([...args.slice(0, -1), '30'], env, (line) => void lines.push(line));
+  await runCli([...args.slice(0, -1), '30s'], env, (line) => void lines.push(line));
   expect(lines).toContainEqual(
     expect.stringMatching(/^failed +push URLs .*has not responded in time/),
   );

@@ -370,7 +370,7 @@ test('on SIGINT it cleans up, and exits 2', async () => {
 test('a release that never answers fails the step in time, and its cancelled entry stays so that it makes no dead letter', async () => {
   const { env, server, leftovers } = await deploy(onTestFinished);
   server.removeAllListeners('request');
-  const { ended, lines } = start(['doctor', '--live', '--timeout', '20'], env);
+  const { ended, lines } = start(['doctor', '--live', '--timeout', '20s'], env);
   expect((await ended).code).toBe(1);
   expect(lines).toContainEqual(
     expect.stringMatching(/^failed +delay .*has not published the message.* after 20 s/),

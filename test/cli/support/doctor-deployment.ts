@@ -187,7 +187,7 @@ export async function deploy(
     '--subscription',
     'shipping',
     '--timeout',
-    '100',
+    '100s',
   ];
   return {
     emulator,

@@ -41,11 +41,11 @@ describe('pubsub-toolkit delay, before any network call', () => {
     [['reschedule', 'a'], 'reschedule needs --at'],
     [
       ['reschedule', 'a', '--at', 'tomorrow'],
-      'at is "tomorrow"; it must be an RFC 3339 instant such as 2026-01-31T09:30:00Z',
+      'at is "tomorrow"; it must be now, a duration with its unit',
     ],
     [
       ['reschedule', 'a', '--at', '1767225600000'],
-      'at is "1767225600000"; it must be an RFC 3339 instant',
+      'at is "1767225600000"; it must be now, a duration with its unit',
     ],
     [
       ['reschedule', 'a', '--at', '2026-02-30T00:00:00Z'],
@@ -81,6 +81,9 @@ describe('pubsub-toolkit delay, before any network call', () => {
       id: '-17',
       at,
     });
+    expect(
+      delayCommandOf(invocationOf('delay', ['reschedule', '--at', '1h30m', 'a'])),
+    ).toMatchObject({ at: 'PT5400S' });
   });
 });
 

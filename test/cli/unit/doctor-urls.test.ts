@@ -67,7 +67,7 @@ const answered = (status: number) =>
   failedWith(`FAILED_PRECONDITION(9): HTTP status code ${status}`);
 
 test.each<[Partial<PushRoute>, ProbeResult, RegExp]>([
-  [{}, 'waiting', /^not checked: .*--timeout 300/],
+  [{}, 'waiting', /^not checked: .*--timeout 5m/],
   [{}, answered(418), /^ok: /],
   [{}, 'completed', /^failed: .*acked without being handled/],
   [{ kind: 'dedup' }, 'completed', /^failed: .*is not the dedup function/],

@@ -48,7 +48,7 @@ describe('flags', () => {
     ['--rate', 'perSecond', 0.125, ['0.125', '.125', '10800/Day']],
     ['--size', 'bytes', 2_048, ['2048', '2048 bytes', '2KiB', '2 Ki']],
     ['--size', 'bytes', 500_000, ['500k', '500 KB', '0.5MB']],
-    ['--delay', 'delayMs', 5_400_000, ['90m', '90 Minutes', '1.5h', '5400s']],
+    ['--delay', 'delayMs', 5_400_000, ['90m', '90 Minutes', '1.5h', '1h30m', '5400s']],
     ['--duplicates', 'duplicates', 0.05, ['5%', '5 %', '0.05']],
   ] as const)('%s accepts common spellings of %s = %d', (flag, name, value, texts) => {
     for (const text of texts) expect(need(flag, text).load[name], text).toBeCloseTo(value, 6);
@@ -61,11 +61,11 @@ describe('flags', () => {
     ],
     ['--rate', ['1500rps', '600 per minute', '100/5min', '5/']],
     ['--size', ['11MB', '1GB', 'kB']],
-    ['--delay', ['60', '1M', '1h30', '1h30m', 'soon']],
+    ['--delay', ['60', '1M', '1h30', '2mo', 'soon']],
     ['--duplicates', ['5', '1', '101%']],
     ['--streams', ['0', '2.5']],
     ['--workers', ['0', '2.5']],
-    ['--keep', ['1s', '1y']],
+    ['--keep', ['1s', '365d']],
     ['--store', ['postgres']],
     ['--order', ['strict']],
   ])('%s rejects ambiguous and out-of-range values', (flag, texts) => {
@@ -144,7 +144,10 @@ describe('the monthly estimate', () => {
         arrivals: { single, redelivered: { 'reads a': 2, 'refused a': 1, deliveries: 1 } },
       },
     ];
-    const { items, cost } = plan('--rate 100M/month --size 10 --duplicates 10% --keep 2mo', table);
+    const { items, cost } = plan(
+      '--rate 100M/month --size 10 --duplicates 10% --keep 1460h',
+      table,
+    );
     expect(Object.fromEntries(items.map((item) => [item.item, item.cost.toFixed(2)]))).toEqual({
       'Pub/Sub throughput': '7.64',
       'Firestore reads': '6.00',

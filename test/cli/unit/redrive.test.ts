@@ -88,6 +88,7 @@ describe('redrive', () => {
     [['--key', 'other'], false],
     [['--older-than', '10m'], true],
     [['--older-than', '601s'], false],
+    [['--older-than', '9 minutes 30 seconds'], true],
     [['--key', 'k', '--reason', 'skipped'], false],
   ])('%j selects a ten-minute-old dead letter: %s', (flags, chosen) => {
     const { choice } = redriveCommandOf(
@@ -103,8 +104,8 @@ describe('redrive', () => {
     ],
     [['--list', '--reason', ''], /--reason/],
     [
-      ['--list', '--older-than', '2 days'],
-      /^--older-than is "2 days"; it must be a number of s, m, h or d, such as 90s or 2d$/,
+      ['--list', '--older-than', '2'],
+      /^--older-than is "2"; it must be a duration with its unit, such as 90s, 1h30m or 2d$/,
     ],
   ])('%j is refused with one sentence', (flags, sentence) => {
     expect(() =>
