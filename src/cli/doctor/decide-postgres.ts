@@ -213,14 +213,30 @@ function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Che
   return { findings: [{ level: 'warning', what, why, command }] };
 }
 
-function durabilityOf({ hasFsync }: DatabaseHealth, isLocal: boolean): CheckResult {
+function durabilityOf(
+  { hasFsync, hasSynchronousStandby, commitsLocally, role }: DatabaseHealth,
+  isLocal: boolean,
+): CheckResult {
+  if (hasSynchronousStandby && commitsLocally) {
+    const loss = hasFsync ? 'a failover' : 'with fsync off, a restart';
+    const statement = `ALTER ROLE ${identifier(role)} SET synchronous_commit = on`;
+    const local: Finding = {
+      level: 'warning',
+      what: 'synchronous_commit',
+      why: `it is local, so commits do not wait for the synchronous standby, and ${loss} can lose messages or repeat effects. The fix applies to new connections whose options do not set it`,
+      command: `psql URL-AS-THIS-ROLE -c ${quoted(statement)}`,
+    };
+    return { findings: [local] };
+  }
   if (hasFsync) return { checked: [{ what: 'durability', found: 'fsync is on' }] };
   const fsync: Finding = {
     level: 'warning',
     what: 'fsync',
-    why: 'it is off, so a power failure can corrupt the database and lose messages',
+    why: hasSynchronousStandby
+      ? 'it is off, so only the synchronous standby makes commits durable. That is safe where the standby is the storage, as on Neon; otherwise a power failure can corrupt this server'
+      : 'it is off, so a power failure can corrupt the database and lose messages',
     command: `psql URL-AS-A-SUPERUSER -c 'ALTER SYSTEM SET fsync = on' -c 'SELECT pg_reload_conf()'`,
   };
-  // Locally, disabled fsync is only a note, because test servers usually run without fsync.
-  return isLocal ? { notes: [fsync] } : { findings: [fsync] };
+  // Test servers usually run without fsync.
+  return isLocal || hasSynchronousStandby ? { notes: [fsync] } : { findings: [fsync] };
 }

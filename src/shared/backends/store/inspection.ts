@@ -46,6 +46,9 @@ export type DatabaseHealth = {
   readonly isReadOnly: boolean;
   readonly hasAutovacuum: boolean;
   readonly hasFsync: boolean;
+  readonly hasSynchronousStandby: boolean;
+  /** `synchronous_commit` is `local`, so a commit waits for no standby. */
+  readonly commitsLocally: boolean;
   /** What has kept vacuum from removing rows for the longest time, as far as this role can see. */
   readonly oldestTransaction: OpenTransaction | undefined;
   /** 0 without the schema; `undefined` if this role may not read it. */

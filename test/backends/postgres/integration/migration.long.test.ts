@@ -1,5 +1,8 @@
-import { expect, test } from 'vitest';
+import pg from 'pg';
+import { expect, inject, test } from 'vitest';
 import { migrationScript } from '../../../../src/shared/backends/postgres/migrations/migration-sql.ts';
+import { statementIn } from '../../../support/databases/pg-calls.ts';
+import { newPool } from '../../../support/databases/postgres-schemas.ts';
 import {
   differencesFromNew,
   holding,
@@ -59,4 +62,19 @@ test.each([
   await rows(`alter table ${schema}.dead_letters add batch text collate "C"`);
   await finish(schema);
   expect(await differencesFromNew(schema)).toEqual([]);
+});
+
+test('an index is built on a client without the query_timeout of the pool or the URL', async () => {
+  const schema = await versionOne();
+  const connectionString = `${inject('postgresUrl')}?query_timeout=3600000`;
+  const timeouts: unknown[] = [];
+  class Watched extends pg.Client {
+    override query(...call: never[]): never {
+      if (String(statementIn(call).text).includes('CONCURRENTLY'))
+        timeouts.push(Object(this).connectionParameters.query_timeout);
+      return Reflect.apply(super.query, this, call) as never;
+    }
+  }
+  await migrating(schema, newPool({ connectionString, Client: Watched })).done;
+  expect(new Set(timeouts)).toEqual(new Set([false]));
 });

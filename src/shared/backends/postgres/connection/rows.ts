@@ -47,12 +47,11 @@ const types = { getTypeParser: () => String };
  */
 export async function queryRows(
   client: PoolClient,
-  query: { text: string; values?: (string | null)[]; name?: string; query_timeout?: number },
+  query: { text: string; values?: (string | null)[]; name?: string },
 ): Promise<(readonly Row[])[]> {
-  const { text, values, name, query_timeout: timeoutMs } = query;
+  const { text, values, name } = query;
   // Code that wraps `query` often expects a string, so an object is passed only where it is needed.
-  const isPlain =
-    (name ?? timeoutMs) === undefined && client.getTypeParser?.(textType).name === 'noParse';
+  const isPlain = name === undefined && client.getTypeParser?.(textType).name === 'noParse';
   const results: QueryResult<Row> | QueryResult<Row>[] = await (isPlain
     ? client.query(text, values)
     : client.query({ ...query, types }));

@@ -4,9 +4,6 @@ import type { WatchConnection } from './dead-connections.ts';
 import type { RunScript } from './driver.ts';
 import { queryRows } from './rows.ts';
 
-/** `pg` takes 0 to mean the timeout of the pool, so this is the longest delay of a timer. */
-const longestTimeoutMs = 2 ** 31 - 1;
-
 /**
  * Changes settings for the session, unless a pooler shares it: a pooler announces a process id of
  * its own. Settings that the server does not have are left out.
@@ -32,16 +29,15 @@ export async function onUntimedConnection<T>(
     let backend: Backend | undefined;
     const stopWatching = watch(client, () => backend);
     try {
+      // The URL overrides the pool's options, and a query has its own timeout only from pg 8.13.
+      Object(client).connectionParameters.query_timeout = false;
       const set = (names: readonly string[], value: string) =>
         client.query(setting, [names, value, Object(client).processID]);
       const { rowCount: isDirect } = await set(timeouts, '0');
       if (isDirect) backend = { pid: String(Object(client).processID) };
       // The server then ends a statement whose client has gone. Some platforms reject this setting.
       await set(['client_connection_check_interval'], '1000').catch(() => {});
-      return await work(async (text) => {
-        const query = { text, query_timeout: longestTimeoutMs };
-        return (await queryRows(client, query)).at(-1) ?? [];
-      });
+      return await work(async (text) => (await queryRows(client, { text })).at(-1) ?? []);
     } finally {
       stopWatching();
       client.release(true);

@@ -45,7 +45,7 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     await run(sql`SELECT current_setting('server_version') AS server, current_setting('server_version_num') AS number,
     current_setting('server_encoding') AS encoding, current_user::text AS role, current_setting('transaction_read_only') AS read_only,
     (current_setting('autovacuum')::boolean AND current_setting('track_counts')::boolean)::text AS autovacuum,
-    current_setting('fsync') AS fsync,
+    current_setting('fsync') AS fsync, current_setting('synchronous_commit') AS commits, current_setting('synchronous_standby_names') AS standbys,
     (SELECT has_schema_privilege(oid, 'USAGE')::text FROM pg_catalog.pg_namespace WHERE nspname = ${settings.schema}) AS may_use`);
   const rows = await run(sql`SELECT c.relname::text AS name,
       array_to_string(ARRAY(SELECT p FROM unnest(${list(privileges)}) p WHERE NOT has_table_privilege(c.oid, p)), ',') AS lacks,
@@ -77,6 +77,8 @@ export async function readHealth(server: Server, own: Tables): Promise<DatabaseH
     isReadOnly: about?.read_only === 'on',
     hasAutovacuum: about?.autovacuum === 'true',
     hasFsync: about?.fsync !== 'off',
+    hasSynchronousStandby: Boolean(about?.standbys),
+    commitsLocally: about?.commits === 'local',
     // Some servers deny access to `pg_stat_activity`, which the toolkit does not otherwise need.
     oldestTransaction: await readOldestTransaction(server).catch(() => undefined),
     version: isHidden ? undefined : schema.version,
