@@ -29,7 +29,7 @@ import { withPauses } from './decide-paused.ts';
 import { predatedOf } from './decide-predated.ts';
 import { withReplay } from './decide-replaying.ts';
 import { withUnhandled } from './decide-stream-letters.ts';
-import { described, type Finding, parkedUnread } from './describe.ts';
+import { described, type Finding, lettersUnread, parkedUnread } from './describe.ts';
 import type {
   DelayFacts,
   EntryFacts,
@@ -60,10 +60,13 @@ const gapTimeoutsUntilLost = 3;
 export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'queue') return described(ofQueue(facts.queue, facts.state));
   if (facts.of === 'message') return described(withPauses(ofMessage(facts), facts));
+  const unread = [facts.isParkedUnread && parkedUnread, facts.areLettersUnread && lettersUnread];
+  const notChecked = unread.flatMap((one) => one || []);
   const finding = {
     ...ofStream(facts),
     furtherOrigins: facts.furtherOrigins,
-    notChecked: facts.isParkedUnread ? [parkedUnread] : undefined,
+    areLettersUnread: facts.areLettersUnread,
+    notChecked: notChecked.length > 0 ? notChecked : undefined,
   };
   return described({ ...withUnhandled(withPauses(finding, facts), facts), key: facts.key });
 }
@@ -401,7 +404,9 @@ function ofAbsentHead(facts: StreamFacts): Finding | undefined {
   const isLost =
     !isRepublished && !mayBeDelayed && waitedMs >= gapTimeoutsUntilLost * limits.gapTimeoutMs;
   const cause = entry || wasDelivered ? 'not-delivered' : 'never-published';
-  return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(isLost && skip) };
+  // A message that is a dead letter can still be retried.
+  const maySkip = isLost && !facts.areLettersUnread;
+  return { cause, level: 'problem', sinceMs, isRepublished, mayBeDelayed, ...(maySkip && skip) };
 }
 
 /**

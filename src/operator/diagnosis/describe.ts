@@ -20,6 +20,7 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   readonly isStream?: boolean;
   /** The stream has passed a message that was skipped or discarded. */
   readonly hasUnhandled?: boolean;
+  readonly areLettersUnread?: boolean | undefined;
   readonly hasOutdatedLetter?: boolean;
   /** Only a cancellation has named the id. */
   readonly isUnmatched?: boolean;
@@ -49,6 +50,7 @@ export function described(finding: Finding): Diagnosis {
   const {
     isStream,
     hasUnhandled,
+    areLettersUnread,
     hasOutdatedLetter,
     isUnmatched,
     isStalled,
@@ -146,12 +148,18 @@ const texts: Readonly<
     furtherOrigins,
     deadLetters,
     hasUnhandled,
+    areLettersUnread,
     hasOutdatedLetter,
   }) => {
     if (!isStream) return ['The message is done.', hasOutdatedLetter && outdatedLetterText];
     if (deadLetters || hasUnhandled)
       return [
         `The stream waits for no message, but ${deadLetters ? `has ${lettersText(deadLetters)}` : 'has passed messages that were skipped or discarded'}.`,
+        isPublisherUnseen && `${outOfSight}, so there may be later messages.`,
+      ];
+    if (areLettersUnread)
+      return [
+        'The stream waits for no message.',
         isPublisherUnseen && `${outOfSight}, so there may be later messages.`,
       ];
     const ofOrigin = furtherOrigins ? 'from the stream’s first origin' : undefined;
@@ -386,4 +394,9 @@ const texts: Readonly<
 export const parkedUnread = {
   what: 'later parked messages, if any',
   why: 'the first parked messages were rolled back by a restore of the publisher’s database. Check again when the subscriber has made them dead letters',
+};
+
+export const lettersUnread = {
+  what: 'dead letters of streams',
+  why: 'there are too many dead letters to search without an index. Run "npx pubsub-toolkit migrate", which builds it',
 };

@@ -101,6 +101,8 @@ export type StreamFacts = MessageRecords & {
   readonly lowest?: ParkedFacts | undefined;
   /** All parked messages that were read are rolled back, and there may be more. */
   readonly isParkedUnread?: boolean | undefined;
+  /** The stream may have dead letters that the store cannot find without an index. */
+  readonly areLettersUnread?: boolean | undefined;
   /** The lowest message that was set aside after a restore of the publisher's database. */
   readonly aside?: (ParkedFacts & Partial<Pick<ParkedRow, 'stream'>>) | undefined;
   /** The filter of the subscription that receives the stream, if it has one. */

@@ -3,6 +3,7 @@ import type {
   CounterRow,
   CursorRow,
   ParkedRow,
+  StreamStart,
 } from '../../shared/backends/store/inspection.ts';
 import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -17,6 +18,7 @@ import { replayFactsOf } from './decide-replaying.ts';
 import type { StreamFacts } from './facts.ts';
 import { readDelayAt } from './read-delay.ts';
 import { parkedAhead } from './read-parked.ts';
+import { firstStreamLetters } from './read-stream-letters.ts';
 import type { Reading } from './reading.ts';
 
 /** A stream's facts, with the rows that a page shows. */
@@ -46,15 +48,17 @@ export const limitsOf = (sources: Reading['sources'], consumer: string): StreamF
 /**
  * Reads why a stream does not advance: 3 or 4 reads for a blocked or idle stream, and usually up to 6
  * more for the others.
+ * @param start the first of those reads, if the caller has made them
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE; STORE_UNAVAILABLE
  */
 export async function readHead(
   reading: Reading,
   owner: ConsumerStream,
   parkedLimit = 1,
+  start?: StreamStart,
 ): Promise<Head> {
   const [head, pausesOf, registered = []] = await Promise.all([
-    readRecords(reading, owner, parkedLimit),
+    readRecords(reading, owner, parkedLimit, start),
     reading.pauses(),
     reading.sources.registered?.(),
   ]);
@@ -66,11 +70,18 @@ async function readRecords(
   reading: Reading,
   { consumer, stream }: ConsumerStream,
   parkedLimit: number,
+  start: StreamStart | undefined,
 ): Promise<Head> {
   const { queries, sources } = reading;
-  const stored = await queries.stream({ consumer, stream }, publishedNameOf(stream));
+  const stored = start ?? (await queries.stream({ consumer, stream }, publishedNameOf(stream)));
   const cursor = stored.cursor && decodeCursor(stored.cursor, cursorKeyOf(consumer, stream));
-  const ahead = await parkedAhead(queries, { consumer, stream }, cursor?.record, parkedLimit);
+  const ahead = await parkedAhead(
+    queries,
+    { consumer, stream },
+    cursor?.record,
+    parkedLimit,
+    start,
+  );
   const limits = limitsOf(sources, consumer);
   const [lowest] = ahead.waiting;
   // A very long name is hashed in a derived name, and a user's own name may look like a derived one.
@@ -131,13 +142,14 @@ async function readRecords(
     return absent;
   const isMissingUnseen = found.state === 'missing' && found.isPublisherUnseen;
   // Pub/Sub's own dead-letter policy takes a message without a trace in its stream.
-  const all = await reading.letters(
+  const states =
     found.action === 'skip' || isMissingUnseen
-      ? ['dead', 'retrying', 'closed']
-      : ['dead', 'retrying'],
-    key === undefined ? { consumer, stream: publishedAs } : { consumer, key },
-  );
-  const letters = all.filter(
+      ? (['dead', 'retrying', 'closed'] as const)
+      : (['dead', 'retrying'] as const);
+  const all = await (key === undefined
+    ? firstStreamLetters(reading, states, { consumer, stream: publishedAs })
+    : reading.letters(states, { consumer, key }));
+  const letters = (all ?? []).filter(
     (one) => one.stream === publishedAs && one.epoch === epoch && one.seq === seq,
   );
   const resentAtMs = Math.max(
@@ -150,6 +162,7 @@ async function readRecords(
     consumerTopics,
     filter: isMissingUnseen && !isSeen ? await readFilter(reading, consumer, lowest) : undefined,
     resentAtMs,
+    areLettersUnread: !all,
     letter: letters.find(({ state }) => state !== 'closed'),
   };
 }

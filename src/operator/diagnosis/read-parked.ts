@@ -3,6 +3,7 @@ import type {
   LimitedRows,
   ParkedRow,
   Queries,
+  StreamStart,
 } from '../../shared/backends/store/inspection.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { relationToRestore } from '../../shared/fifo/restore/decide-restore.ts';
@@ -19,11 +20,15 @@ export async function parkedAhead(
   owner: ConsumerStream,
   cursor: Cursor | undefined,
   limit: number,
+  start?: StreamStart,
 ): Promise<{ readonly waiting: readonly ParkedRow[]; readonly isParkedUnread?: boolean }> {
   const next = { ...owner, epoch: cursor?.epoch ?? 0, seq: cursor ? cursor.last + 1 : 0 };
   const waits = ({ epoch, seq: sequence, source }: ParkedRow): boolean =>
     !cursor || !source || relationToRestore(cursor, { epoch, sequence, source }) !== 'rolledBack';
-  const first = await queries.parkedFrom(next, limit);
+  if (start?.parked === 0) return { waiting: [] };
+  const lowest = limit === 1 ? start?.lowest : undefined;
+  const isAhead = lowest && (lowest.epoch - next.epoch || lowest.seq - next.seq) >= 0;
+  const first = isAhead ? [lowest] : await queries.parkedFrom(next, limit);
   const last = first[limit - 1];
   if (!last || first.some(waits)) return { waiting: first.filter(waits) };
   const behind = { ...owner, epoch: last.epoch, seq: last.seq + 1 };

@@ -1,5 +1,6 @@
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
+import type { DeadLetterRow } from '../../shared/failures/dead-letters/inspection.ts';
 import type { DeadLetterRecord } from '../../shared/failures/dead-letters/store.ts';
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import type { StreamLetters } from './facts.ts';
@@ -11,19 +12,21 @@ const mostOfState = 10;
  * Reads the dead letters of a consumer in a stream, and those of the stream's publisher: three
  * reads if there are none.
  * @param round the replay round of the consumer's cursor
+ * @returns `undefined` if the store lacks the index that finds them
  */
 export async function readStreamLetters(
   reading: Reading,
   { consumer, stream: name }: ConsumerStream,
   round: number,
-): Promise<StreamLetters> {
+): Promise<StreamLetters | undefined> {
   const stream = publishedNameOf(name);
   const inState = async (state: DeadLetterRecord['state']) => {
-    const ofAll = await reading.queries.deadLetters({ state, stream }, mostOfState);
+    const ofAll = await reading.queries.deadLettersOfStream({ state, stream }, mostOfState);
+    if (!ofAll) return undefined;
     const rows = ofAll.rows.filter((one) => one.consumer === consumer || one.consumer === '');
     // Those of other consumers must not hide these.
     return ofAll.isMore && rows.length < ofAll.rows.length
-      ? reading.queries.deadLetters({ state, stream, consumer }, mostOfState)
+      ? reading.queries.deadLettersOfStream({ state, stream, consumer }, mostOfState)
       : { rows, isMore: ofAll.isMore };
   };
   const [dead, retrying, closed] = await Promise.all([
@@ -31,6 +34,7 @@ export async function readStreamLetters(
     inState('retrying'),
     inState('closed'),
   ]);
+  if (!dead || !retrying || !closed) return undefined;
   const isHandled = async (letter: Pick<DeadLetterRecord, 'key' | 'round'>) => {
     const rounds = [...new Set([letter.round, round])];
     const ids = rounds.map((one) => dedupIdOf({ consumer, key: letter.key, round: one }));
@@ -49,4 +53,19 @@ export async function readStreamLetters(
     isMore: dead.isMore || retrying.isMore,
     discarded: closed.rows.filter((_, index) => !handled[index]),
   };
+}
+
+/**
+ * A consumer's first dead letters of a stream, in each of these states.
+ * @returns `undefined` if the store lacks the index that finds them
+ */
+export async function firstStreamLetters(
+  { queries }: Reading,
+  states: readonly DeadLetterRecord['state'][],
+  owner: ConsumerStream,
+): Promise<readonly DeadLetterRow[] | undefined> {
+  const lists = await Promise.all(
+    states.map((state) => queries.deadLettersOfStream({ ...owner, state }, mostOfState)),
+  );
+  return lists.every((list) => list !== undefined) ? lists.flatMap(({ rows }) => rows) : undefined;
 }

@@ -110,7 +110,13 @@ async function readWithOrigins(
   ]);
   const letters =
     head.cursor && (await readStreamLetters(reading, owner, head.cursor.record.round));
-  return { ...head, letters, ...(furtherOrigins.length > 0 && { furtherOrigins }) };
+  const areLettersUnread = head.areLettersUnread || (head.cursor && !letters);
+  return {
+    ...head,
+    letters,
+    areLettersUnread,
+    ...(furtherOrigins.length > 0 && { furtherOrigins }),
+  };
 }
 
 /** The local counter, if it numbers the consumer's epoch or the newer one that waits. */

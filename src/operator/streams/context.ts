@@ -6,6 +6,7 @@ import { timedCursors } from '../../shared/fifo/decode.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Sweep } from '../../shared/fifo/parking/sweep-stream.ts';
 import type { FifoStore } from '../../shared/fifo/store.ts';
+import type { ListedStream } from '../diagnosis/read-stream-list.ts';
 
 export type FifoCommandParts = {
   readonly consumer: string;
@@ -24,11 +25,13 @@ export type FifoCommandParts = {
    * sweep runs the message.
    */
   readonly bring?: (message: Message) => Promise<void>;
-  /**
-   * If set, each status includes a `diagnosis`, and `blocked` omits healthy streams, such as those
-   * waiting for a delayed message.
-   */
+  /** If set, the status of one stream includes a `diagnosis`. */
   readonly diagnose?: (stream: string) => Promise<Diagnosis>;
+  /**
+   * If set, `blocked` includes diagnoses, and omits healthy streams, such as those waiting for a
+   * delayed message. Each listing calls it once.
+   */
+  readonly beginListing?: () => (streams: readonly string[]) => Promise<readonly ListedStream[]>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
 };
 

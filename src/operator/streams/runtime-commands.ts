@@ -19,6 +19,8 @@ import { readMark } from '../../shared/failures/removed/marks.ts';
 import type { StartAt } from '../../shared/fifo/cursor.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import { diagnoseStream } from '../diagnosis/read-stream.ts';
+import { readStreamList } from '../diagnosis/read-stream-list.ts';
+import { beginReading } from '../diagnosis/reading.ts';
 import { sourcesOf } from '../diagnosis/runtime-sources.ts';
 import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
 import { createBulkCommands } from './blocked-streams.ts';
@@ -125,18 +127,18 @@ export function streamCommandsOf(
         limitsOf: () => ({ ...sources.limitsOf?.(consumer), gapTimeoutMs: options.gapTimeoutMs }),
       };
       const { storeTimeoutMs } = readOptions(fifoOptions, options);
+      const inTime = <T>(diagnosis: Promise<T>) =>
+        withTimeout(system.clock, storeTimeoutMs, 'the diagnosis', diagnosis);
       return createFifoCommands({
         consumer,
         system,
         log,
         store: sources.store.cursors,
-        diagnose: (stream) =>
-          withTimeout(
-            system.clock,
-            storeTimeoutMs,
-            'the diagnosis',
-            diagnoseStream(limited, consumer, stream),
-          ),
+        diagnose: (stream) => inTime(diagnoseStream(limited, consumer, stream)),
+        beginListing() {
+          const reading = beginReading(limited);
+          return (streams) => inTime(readStreamList(reading, consumer, streams));
+        },
         deadLetters: deadLettersFor(consumer, subscription),
         ...more,
         options,

@@ -12,8 +12,8 @@ import { readCursor } from '../../shared/fifo/cursor-access.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { streamRetryAtMs, streamState, triedMs } from '../../shared/fifo/decide-state.ts';
 import { decodeCursor } from '../../shared/fifo/decode.ts';
-import type { StreamPosition } from '../../shared/fifo/store.ts';
-import type { CommandContext } from './context.ts';
+import type { FifoStore, StreamPosition } from '../../shared/fifo/store.ts';
+import type { CommandContext, FifoCommandParts } from './context.ts';
 
 /** A consumer's position and state in a stream. */
 export type StreamStatus = {
@@ -54,14 +54,24 @@ export type StreamStatus = {
   } | null;
   /**
    * If several databases publish the stream: the names under which the consumer orders the other
-   * origins. Every command accepts them as a stream.
+   * origins. Every command accepts them as a stream. A list of streams leaves them out.
    */
   readonly furtherOrigins?: readonly string[];
   /** Why the stream is waiting, and which action is safe. */
   readonly diagnosis?: Diagnosis;
 };
 
-/** How many streams have their parked messages counted concurrently. */
+/** A stream's parked messages, and its diagnosis if that was read with them. */
+type Parked = {
+  readonly parked: number;
+  readonly lowest: Awaited<ReturnType<FifoStore['lowest']>>;
+  readonly diagnosis?: Diagnosis;
+};
+type ReadList = ReturnType<NonNullable<FifoCommandParts['beginListing']>>;
+
+/** How many blocked streams are read together. */
+const listedAtOnce = 200;
+/** How many other streams are checked concurrently. */
 const streamsAtOnce = 50;
 /** A sweep postpones a stream by at most an hour. */
 const aheadMs = 3_600_000;
@@ -74,14 +84,19 @@ export function createStatusReader(context: CommandContext) {
   const { consumer, store, log, gapTimeoutMs, parts } = context;
   const { clock } = context.system;
 
-  const statusOf = async (
-    stream: string,
-    current: Stored<Cursor> | undefined,
-  ): Promise<StreamStatus> => {
+  const readParked = async (stream: string): Promise<Parked> => {
     const [parked, lowest] = await Promise.all([
       store.waiting(consumer, stream),
       store.lowest(consumer, stream),
     ]);
+    return { parked, lowest };
+  };
+
+  const statusOf = (
+    stream: string,
+    current: Stored<Cursor> | undefined,
+    { parked, lowest, diagnosis }: Parked,
+  ): StreamStatus => {
     const cursor = current?.record ?? freshCursor(0, 1);
     const { last, epoch, round, attempts, blocked } = cursor;
     const retryAtMs = current && streamRetryAtMs(current);
@@ -103,27 +118,32 @@ export function createStatusReader(context: CommandContext) {
       skipped: cursor.skipped.length,
       parked,
       lowestParked,
+      ...(diagnosis && { diagnosis }),
     };
   };
 
-  const diagnosed = async (status: StreamStatus): Promise<StreamStatus> => {
+  const statusNow = async (stream: string): Promise<StreamStatus> => {
+    const current = await readCursor(context, stream);
+    const status = statusOf(stream, current, await readParked(stream));
     if (!parts.diagnose) return status;
-    const diagnosis = await parts.diagnose(status.stream);
+    const diagnosis = await parts.diagnose(stream);
     const { furtherOrigins } = diagnosis;
     return { ...status, ...(furtherOrigins && { furtherOrigins }), diagnosis };
   };
-  const statusNow = async (stream: string) =>
-    diagnosed(await statusOf(stream, await readCursor(context, stream)));
 
   /**
    * Unblocked streams that have parked messages, and whose next message has been missing or
    * unfinished for too long, or cannot be published to its dead-letter or diversion topic.
    */
-  const stuck = async (): Promise<StreamStatus[]> => {
+  const stuck = async (
+    blocked: ReadonlySet<string>,
+    readList: ReadList | undefined,
+  ): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
     const addIfStuck = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
+      if (blocked.has(stream)) return;
       const current = await readCursor(context, stream);
-      const status = await statusOf(stream, current);
+      const status = statusOf(stream, current, await readParked(stream));
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
       // Protection: a stream whose first message is missing is listed.
@@ -134,8 +154,9 @@ export function createStatusReader(context: CommandContext) {
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
       const cannotPublish = current && failedPublishOf(current.record);
       if (status.blocked || !(isFailing || isMissing || cannotPublish)) return;
-      const checked = await diagnosed(status);
-      if ((checked.diagnosis?.level ?? 'problem') === 'problem') found.push(checked);
+      const diagnosis = (await readList?.([stream]))?.[0]?.diagnosis;
+      if (!diagnosis) found.push(status);
+      else if (diagnosis.level === 'problem') found.push({ ...status, diagnosis });
     };
     // Look ahead to include streams that a sweep has just postponed.
     await forEachConcurrently(
@@ -156,15 +177,19 @@ export function createStatusReader(context: CommandContext) {
           { consumer, left: all.length - found.length },
           'cursors of a later version are not listed',
         );
+      const readList = parts.beginListing?.();
       const streams: StreamStatus[] = [];
-      for (let from = 0; from < found.length; from += streamsAtOnce) {
-        const some = found.slice(from, from + streamsAtOnce);
-        const statuses = some.map(({ stream, cursor }) =>
-          statusOf(stream, decodeCursor(cursor, `of stream ${stream}`)).then(diagnosed),
-        );
-        streams.push(...(await Promise.all(statuses)));
+      for (let from = 0; from < found.length; from += listedAtOnce) {
+        const some = found.slice(from, from + listedAtOnce);
+        const names = some.map(({ stream }) => stream);
+        const listed = await (readList?.(names) ?? Promise.all(names.map(readParked)));
+        for (const [index, { stream, cursor }] of some.entries()) {
+          const current = decodeCursor(cursor, `of stream ${stream}`);
+          streams.push(statusOf(stream, current, listed[index] as Parked));
+        }
       }
-      return [...streams.filter((status) => !continuesByItself(status)), ...(await stuck())];
+      const others = await stuck(new Set(all.map(({ stream }) => stream)), readList);
+      return [...streams.filter((status) => !continuesByItself(status)), ...others];
     },
   };
 }

@@ -48,7 +48,7 @@ const rowFields = [
 ];
 
 export function deadLetterQueries(reader: Reader): DeadLetterQueries {
-  const { collection, documents, first, page, count } = reader;
+  const { collection, documents, first, some, page, count } = reader;
   const letters = collection('ptk-dead-letters');
   const rows = letters.select(...rowFields);
   const within = (query: Query, { group, untilOrderMs = Number.MAX_SAFE_INTEGER }: GroupRange) =>
@@ -65,6 +65,7 @@ export function deadLetterQueries(reader: Reader): DeadLetterQueries {
     deadLetter: async (id) =>
       rowsOf(await documents(isDeadLetterId(id) ? [letters.doc(id)] : [], rowFields), rowOf)[0],
     deadLetters: (query, limit, after) => page([matching(rows, query)], [], limit, after, rowOf),
+    deadLettersOfStream: (query, limit) => some(matching(rows, query), limit, rowOf),
     countDeadLetters: (query, limit) => count(matching(letters, query), limit),
     nextDeadLetterGroup(after, subscription) {
       const prefix = subscription === undefined ? '' : groupPrefixOf(subscription);

@@ -65,6 +65,9 @@ const parkedFields = [
   ...messageFields,
 ];
 
+/** A query's limit has 32 bits, and `count` adds one. */
+const largestLimit = 2 ** 31 - 2;
+
 /**
  * The first string that sorts after `text`: starting there skips all documents that hold `text`.
  */
@@ -82,7 +85,7 @@ export function streamQueries(reader: Reader): StreamQueries {
     cursors.doc(cursorKeyOf(consumer, stream));
   const parkedRows = (query: Query, limit: number) =>
     first(query.select(...parkedFields), limit, parkedRowOf);
-  return {
+  const queries: StreamQueries = {
     async counters(prefix, limit, after) {
       const begin = prefix === '' ? '' : streamIdOf(prefix);
       const all = counters.orderBy(idField).endBefore(`${begin}${afterNames}`);
@@ -117,6 +120,17 @@ export function streamQueries(reader: Reader): StreamQueries {
         cursor: cursor && storedOf(cursor),
       };
     },
+    streamStarts: (streams) =>
+      Promise.all(
+        streams.map(async ({ consumer, stream, publishedAs }) => {
+          const stored = await queries.stream({ consumer, stream }, publishedAs);
+          const [[lowest], counted] = await Promise.all([
+            parkedRows(ofStream(consumer, stream), 1),
+            count(ofStream(consumer, stream), largestLimit),
+          ]);
+          return { stream, ...stored, lowest, parked: counted.count };
+        }),
+      ),
     async places(places) {
       const refs = places.flatMap((place) => [cursorRef(place), parked.doc(parkedId(place))]);
       const found = await documents(refs, [...new Set([...cursorFields, ...parkedFields])]);
@@ -161,4 +175,5 @@ export function streamQueries(reader: Reader): StreamQueries {
       return counted && { ...counted, sinceMs: oldest?.sinceMs };
     },
   };
+  return queries;
 }

@@ -137,6 +137,16 @@ export type ParkedRow = Omit<Parked, 'message'> &
 /** Only `last`, `epoch`, `runId`, `leaseMs`, `blocked` and `source` need be read. */
 export type ProgressRow = Stored<Cursor> & { readonly stream: string };
 
+export type StreamStart = {
+  readonly stream: string;
+  readonly counter: CounterRow | undefined;
+  readonly cursor: CursorRow | undefined;
+  /** The first parked message, also if the cursor has passed it. */
+  readonly lowest: ParkedRow | undefined;
+  /** How many messages are parked. */
+  readonly parked: number;
+};
+
 export interface StreamQueries {
   /** The streams whose names begin with `prefix`, by name. */
   counters(
@@ -166,6 +176,13 @@ export interface StreamQueries {
     stream: ConsumerStream,
     publishedAs?: string,
   ): Promise<{ readonly counter: CounterRow | undefined; readonly cursor: CursorRow | undefined }>;
+  /**
+   * What `stream` reads, and then the parked messages, for many streams in the order asked for. It
+   * counts all parked messages of these streams.
+   */
+  streamStarts(
+    streams: readonly (ConsumerStream & { readonly publishedAs: string })[],
+  ): Promise<readonly StreamStart[]>;
   /** For each position, the stream's cursor and the message parked there, from one snapshot. */
   places(
     places: readonly StreamPosition[],

@@ -1,5 +1,5 @@
 import type { OutOfOrder } from '../../core/diagnosis.ts';
-import type { Count, ReadSummary, RowPage } from '../../core/lists.ts';
+import type { Count, LimitedRows, ReadSummary, RowPage } from '../../core/lists.ts';
 import type { DeadLetterQuery, DeadLetterRecord } from './store.ts';
 
 /**
@@ -23,6 +23,10 @@ export type DeadLetterRow = Omit<DeadLetterRecord, 'message'> & {
 /** The dead letters of a group, up to and including the position `untilOrderMs`. */
 export type GroupRange = { readonly group: GroupKey; readonly untilOrderMs?: number | undefined };
 
+export type StreamLetterQuery = Pick<DeadLetterQuery, 'state' | 'consumer'> & {
+  readonly stream: string;
+};
+
 /** A group holds only records in the state `dead`. */
 export interface DeadLetterQueries {
   deadLetter(id: string): Promise<DeadLetterRow | undefined>;
@@ -32,6 +36,14 @@ export interface DeadLetterQueries {
     limit: number,
     after?: string,
   ): Promise<RowPage<DeadLetterRow>>;
+  /**
+   * The first dead letters of a stream, at a cost that does not depend on other dead letters.
+   * @returns `undefined` if that takes an index which is missing
+   */
+  deadLettersOfStream(
+    query: StreamLetterQuery,
+    limit: number,
+  ): Promise<LimitedRows<DeadLetterRow> | undefined>;
   countDeadLetters(query: DeadLetterQuery, limit: number): Promise<Count>;
   /**
    * The latest dead letter of the group that follows `after`, in an order that the database

@@ -50,6 +50,7 @@ export function* documents(): Generator<Planted> {
       [`dead-letters/${letterId(n)}`]: {
         ...group,
         state: 'dead',
+        stream,
         deadAt: at,
         groupOrder: groupOrderOf(group, atMs),
       },
@@ -122,6 +123,7 @@ const inspections: Arguments<Queries> = {
   cursorConsumers: [limit],
   progress: [[place, { consumer, stream: 'order-1' }]],
   stream: [place],
+  streamStarts: [[{ consumer, stream, publishedAs: stream }]],
   places: [[place]],
   blocked: [limit],
   parkedFrom: [place, limit],
@@ -156,6 +158,7 @@ const inspections: Arguments<Queries> = {
   duplicates: [0, limit],
   deadLetter: [letterId(0)],
   deadLetters: [{ state: 'dead' }, limit],
+  deadLettersOfStream: [{ state: 'dead', stream }, limit],
   countDeadLetters: [{ state: 'dead' }, limit],
   nextDeadLetterGroup: [undefined],
   latestOfDeadLetterGroup: [group],

@@ -3,6 +3,7 @@ import { expect, inject, test } from 'vitest';
 import { migrationScript } from '../../../../src/shared/backends/postgres/migrations/migration-sql.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { newPool } from '../../../support/databases/postgres-schemas.ts';
+import { newSchema, unmigratedStore } from '../../../support/databases/postgres-stores.ts';
 import {
   differencesFromNew,
   holding,
@@ -77,4 +78,19 @@ test('an index is built on a client without the query_timeout of the pool or the
   }
   await migrating(schema, newPool({ connectionString, Client: Watched })).done;
   expect(new Set(timeouts)).toEqual(new Set([false]));
+});
+
+test.each([
+  ['indexes a small table', 1, []],
+  ['leaves the index of a large table to migrate', 5_000, [/dead_letters_stream/, /by-stream/]],
+])('a service that starts beside an old transaction %s', async (_, count, lacking) => {
+  const schema = newSchema();
+  await rows(`${migrationScript(schema, 5)}
+    insert into ${schema}.dead_letters (id, version, created_at, written_at, record)
+    select n, gen_random_uuid(), now(), now(), repeat('x', 1000) from generate_series(1, ${count}) n`);
+  await holding(`set transaction isolation level repeatable read; select from ${schema}.dedup`);
+  await unmigratedStore({ schema }, newPool()).migrate?.();
+  expect(await differencesFromNew(schema)).toEqual(
+    lacking.map((line) => expect.stringMatching(line)),
+  );
 });

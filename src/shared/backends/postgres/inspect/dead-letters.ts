@@ -1,3 +1,4 @@
+import { lazy, memoized } from '../../../core/lazy.ts';
 import { isReadable } from '../../../core/records.ts';
 import { withOrderOfRetry } from '../../../failures/dead-letters/decide-order.ts';
 import { groupValues } from '../../../failures/dead-letters/group-key.ts';
@@ -9,7 +10,7 @@ import type {
 } from '../../../failures/dead-letters/inspection.ts';
 import type { DeadLetterRecord } from '../../../failures/dead-letters/store.ts';
 import { storedName } from '../decide.ts';
-import { always, instant, joined, raw, type Sql, sql } from '../sql.ts';
+import { always, instant, joined, list, raw, type Sql, sql } from '../sql.ts';
 import { type Found, hasId } from '../table.ts';
 import type { Tables } from '../tables.ts';
 import { matching } from '../waiting.ts';
@@ -33,13 +34,41 @@ const latestFirst = raw(
 const inRange = ({ group, untilOrderMs = Number.POSITIVE_INFINITY }: GroupRange): Sql =>
   sql`t.state = 'dead' AND ${compared('=', group)} AND t.written_at < ${instant(untilOrderMs + 1)}`;
 
+/** Without the index `dead_letters_stream`, a stream's dead letters are sought among this many. */
+const mostUnindexed = 1_000;
+
 export function deadLetterQueries(
-  { first, page, count }: Reader,
+  { run, first, some, page, count }: Reader,
   { deadLetters }: Tables,
+  schema: string,
 ): DeadLetterQueries {
   const last = async (where: Sql) =>
     (await first(deadLetters, sql`${where} ORDER BY ${latestFirst}`, 1, rowOf))[0];
+  const hasStreamIndex = lazy(async () => {
+    const found = await run(sql`SELECT 'yes' AS found FROM pg_catalog.pg_index
+      WHERE indexrelid = to_regclass(${`"${schema}".dead_letters_stream`}) AND indisvalid`);
+    return found.length > 0;
+  });
+  /** All streams of one inspection share this read. */
+  const unindexed = memoized((state: string) =>
+    run(sql`SELECT t.id, t.stream FROM ${deadLetters.name} t
+      WHERE t.state = ANY (${list([state])}) ORDER BY t.state, t.id LIMIT ${mostUnindexed + 1}`),
+  );
   return {
+    async deadLettersOfStream({ stream, ...query }, limit) {
+      const name = storedName(stream);
+      // Unlike `=`, `ANY` keeps the column in the order, which only one index can then serve.
+      if (await hasStreamIndex()) {
+        const rest = sql`t.stream = ANY (${list([name])}) AND ${matching(query)} ORDER BY t.stream, t.id`;
+        return some(deadLetters, rest, limit, rowOf);
+      }
+      const all = await unindexed(query.state);
+      if (all.length > mostUnindexed) return undefined;
+      const ids = all.flatMap((row) => (row.stream === name && row.id) || []);
+      return ids.length === 0
+        ? { rows: [], isMore: false }
+        : some(deadLetters, sql`${hasId(ids)} AND ${matching(query)} ORDER BY t.id`, limit, rowOf);
+    },
     deadLetter: async (id) => (await first(deadLetters, hasId([id]), 1, rowOf))[0],
     deadLetters: (query, limit, after) =>
       page(deadLetters, matching(query), {}, limit, after, rowOf),

@@ -24,7 +24,7 @@ export const postgresInspection = (server: Server, tables: Tables): Inspection =
       ...outboxQueries(reader, tables),
       ...delayQueries(reader, tables),
       ...recordQueries(reader, tables),
-      ...deadLetterQueries(reader, tables),
+      ...deadLetterQueries(reader, tables, server.settings.schema),
       nowMs,
       fetchNowMs,
       summary,

@@ -14,10 +14,10 @@ import {
 } from '../../store/rows.ts';
 import { nameIn, storedName } from '../decide.ts';
 import { inStream } from '../fifo.ts';
-import { millis, raw, type Sql, sql } from '../sql.ts';
+import { list, millis, raw, type Sql, sql } from '../sql.ts';
 import { type Found, storedOfRow, type Table } from '../table.ts';
 import type { Tables } from '../tables.ts';
-import { ownedBy, type Reader } from './reader.ts';
+import { ownedBy, type Reader, readable } from './reader.ts';
 
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
 const byDueTime = (consumer: string) =>
@@ -69,6 +69,33 @@ export function streamQueries(
         counter: counter && counterRowOf(counter),
         cursor: storedOfRow(find(cursors, cursorId)),
       };
+    },
+    async streamStarts(asked) {
+      const ids = asked.map((one) => [streamIdOf(one.publishedAs), cursorIdOf(one)] as const);
+      const find = await byIds(
+        [streams, ids.map(([id]) => id)],
+        [cursors, ids.map(([, id]) => id)],
+      );
+      const names = (field: keyof ConsumerStream) =>
+        list(asked.map((one) => storedName(one[field])));
+      const ofStream = sql`FROM ${parked.name} t WHERE t.consumer = s.consumer AND t.stream = s.stream`;
+      const rows =
+        await run(sql`SELECT s.n::text, (SELECT count(*) ${ofStream})::text AS count, lowest.*
+        FROM unnest(${names('consumer')}, ${names('stream')}) WITH ORDINALITY s (consumer, stream, n),
+        LATERAL (SELECT ${parked.fields(false)} ${ofStream} ${byPlace} LIMIT 1) lowest`);
+      const byPosition = new Map(rows.map((row) => [Number(row.n) - 1, row]));
+      return asked.map(({ stream }, index) => {
+        const [counterId = '', cursorId = ''] = ids[index] ?? [];
+        const [counter, row] = [find(streams, counterId), byPosition.get(index)];
+        const lowest = readable(parked, row);
+        return {
+          stream,
+          counter: counter && counterRowOf(counter),
+          cursor: storedOfRow(find(cursors, cursorId)),
+          lowest: lowest && postponedRowOf(lowest),
+          parked: Number(row?.count ?? 0),
+        };
+      });
     },
     async places(places) {
       const find = await byIds(

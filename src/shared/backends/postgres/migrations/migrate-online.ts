@@ -106,6 +106,8 @@ export async function migrateOnline(
     const isValid = async () => (await run(sql.findValidIndex(index))).length > 0;
     await retrying(`the table ${index.table}`, async () => {
       if (await isValid()) return true;
+      // A concurrent build waits for every older transaction, however long that takes.
+      if (Number.isFinite(patience.tries)) return transact(sql.buildSmallIndex(migration, index));
       await transact(sql.dropInvalidIndex(migration, index));
       report(`building the index ${index.name}, which waits for older transactions`);
       await run(sql.buildIndex(index)).catch((error: unknown) => {

@@ -8,6 +8,9 @@ import {
 } from './migration-steps.ts';
 import { migrationsOf } from './migrations.ts';
 
+/** Indexing a table of this size takes a few milliseconds. */
+const smallTableBytes = 4 * 2 ** 20;
+
 const block = (statements: readonly string[]): string =>
   `DO $migration$ BEGIN\n${statements.map((statement) => `  ${statement};\n`).join('')}END $migration$;`;
 
@@ -140,6 +143,15 @@ export function migrationSql(name: string) {
     /** Drops what an interrupted build has left. It waits for a build that is still running. */
     dropInvalidIndex: (migration: Migration, index: AddIndex): string =>
       part(migration, excludingMaintenance(index.table, dropIfInvalid(index))),
+
+    /** Stops the table's writes for a moment, and waits for no other transaction. */
+    buildSmallIndex: (migration: Migration, index: AddIndex): string =>
+      part(migration, [
+        when(`pg_relation_size('${schema}.${index.table}') > ${smallTableBytes}`, [
+          `RAISE 'the table ${index.table} is too large to be indexed while a service starts'`,
+        ]),
+        ...atOnce(index),
+      ]),
 
     /** Must be sent alone. */
     buildIndex: (index: AddIndex): string => `CREATE INDEX CONCURRENTLY ${indexClauses(index)}`,

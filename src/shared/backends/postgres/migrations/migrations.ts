@@ -209,6 +209,13 @@ const queuedRetries = (schema: string): Migration => ({
   statements: [retriesViewWithNullTimes(schema)],
 });
 
+const lettersOfStreams = (): Migration => ({
+  version: 2,
+  change: 'dead-letters-by-stream',
+  steps: [index('dead_letters', 'stream', '(stream, state, id)')],
+  statements: [],
+});
+
 /** The version that this package needs. It works without any of the compatible changes. */
 export const latestVersion = 2;
 
@@ -218,4 +225,6 @@ export const latestVersion = 2;
  * @param name matches `schemaName`
  */
 export const migrationsOf = (name: string): Migration[] =>
-  [first, second, views, compatibility, queuedRetries].map((migration) => migration(`"${name}"`));
+  [first, second, views, compatibility, queuedRetries, lettersOfStreams].map((migration) =>
+    migration(`"${name}"`),
+  );
