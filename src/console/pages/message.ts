@@ -164,6 +164,11 @@ const stepNames: Readonly<Record<HistoryEvent['what'], string>> = {
   running: 'first run',
   failed: 'last failed',
   done: 'done',
+  dead: 'dead letter',
+  discarded: 'discarded',
+  redriven: 'redriven',
+  erased: 'erased',
+  closed: 'closed',
 };
 
 export const message: Section = {

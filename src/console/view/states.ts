@@ -35,6 +35,8 @@ const causeLabels: Partial<Record<Diagnosis['cause'], string>> = {
   skipped: 'skipped',
   cancelled: 'cancelled',
   discarded: 'discarded',
+  redriven: 'redriven',
+  erased: 'erased',
   'process-died': 'process died',
   releasing: 'releasing',
   overdue: 'overdue',

@@ -13,6 +13,7 @@ import {
 } from '../../shared/failures/dead-letters/decide.ts';
 import type { LetterStoreParts } from '../../shared/failures/dead-letters/parts.ts';
 import type {
+  Closing,
   DeadLetterRecord,
   ListedDeadLetter,
 } from '../../shared/failures/dead-letters/store.ts';
@@ -95,12 +96,14 @@ export type EndHold = (isResolved: boolean) => Promise<void>;
 /**
  * Keeps other commands away from a dead letter while the caller publishes it. It stays `dead`, so
  * it is still listed if the caller dies. Publishing it twice is deduplicated by its key.
+ * @param how what resolving it means
  * @returns `undefined` if another command or a run came first
  */
 export async function lockDeadLetter(
   parts: LetterStoreParts,
   seen: ListedDeadLetter,
   batch = '',
+  how: Closing = 'redriven',
 ): Promise<EndHold | undefined> {
   const lease = { runId: parts.system.randomId(), leaseMs: holdMs, batch };
   const held = await updateDeadLetter(parts, seen, ({ record }) => ({
@@ -111,10 +114,8 @@ export async function lockDeadLetter(
   }));
   if (!held) return undefined;
   return async (isResolved) => {
-    const last = (isResolved ? closed : withoutRetryLease)({
-      ...held.record,
-      rev: held.record.rev + 1,
-    });
+    const next = { ...held.record, rev: held.record.rev + 1 };
+    const last = isResolved ? closed(next, how) : withoutRetryLease(next);
     await settledPut(parts, seen.id, last, held.version, last.keepMs);
   };
 }

@@ -189,7 +189,7 @@ export function createDeadLetterCommands(parts: CommandParts) {
       await markDiscarded(seen);
       // Protection: a discarded dead letter does not run.
       const isClosed = await updateDeadLetter(parts, seen, ({ record }) => ({
-        ...closed(record),
+        ...closed(record, 'discarded'),
         batch,
       }));
       return isClosed ? { kind: 'discarded' } : taken;

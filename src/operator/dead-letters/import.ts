@@ -133,7 +133,8 @@ export async function storeImported(
   const open = await recordOf(parts, rules, id, info);
   const isHandled =
     !rules.runsDuplicates?.(open.consumer) && (await hasHandledMessage(parts, open));
-  const record = isHandled || (await isErased(open)) ? closed(open) : open;
+  const how = isHandled ? 'handled' : (await isErased(open)) && 'erased';
+  const record = how ? closed(open, how) : open;
   const put = await settledPut(parts, id, record, 'absent', record.keepMs);
   if (put.kind !== 'applied')
     await removeUnattached(parts.payloads, open.message, put.current?.record);

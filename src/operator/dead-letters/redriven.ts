@@ -209,7 +209,8 @@ export function withStoredLetters(
         const { messageId } = info.deadLetter;
         const found = records.get(messageId) ?? (await findUnmarked(parts, info));
         if (!found) return undefined;
-        const end = await claimInOrder(found, () => lockDeadLetter(parts, found));
+        const how = markDiscarded ? 'discarded' : 'redriven';
+        const end = await claimInOrder(found, () => lockDeadLetter(parts, found, '', how));
         if (typeof end === 'string') return end;
         remember(info.deadLetter, found);
         holds.set(messageId, async (isResolved) => {

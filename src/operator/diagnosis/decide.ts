@@ -25,6 +25,7 @@ import { missingMs } from '../../shared/fifo/gaps/gaps.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
 import { isCounterOf } from '../../shared/outbox/decide.ts';
 import { divertedOf } from './decide-diversion.ts';
+import { ofEnded } from './decide-ended.ts';
 import { withPauses } from './decide-paused.ts';
 import { predatedOf } from './decide-predated.ts';
 import { withReplay } from './decide-replaying.ts';
@@ -476,7 +477,8 @@ function ofMessage(facts: MessageFacts): Finding {
   }
   if (run && isRunning && (!passed || isOpen || run.writtenAtMs + run.record.leaseMs > run.nowMs))
     return ofRun(run);
-  if (letter && (isDead || passed || !run)) return { cause: 'discarded', level: 'ok' };
+  const ended = ofEnded(facts, passed);
+  if (ended) return ended;
   if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))
     return {
       cause: 'dead-letter',
@@ -485,7 +487,13 @@ function ofMessage(facts: MessageFacts): Finding {
       failure: lastFailureOf(run.record),
       outOfOrder: passed || run.record.orderingKey ? { ...(replay && { replay }) } : undefined,
     };
-  if (passed) return { cause: passed, level: 'ok' };
+  if (passed) {
+    // A tombstone has taken the sequence number of a message that could not be published.
+    const unsent = ofPublisher(facts);
+    if (unsent?.cause === 'dead-letter' || unsent?.cause === 'refused-by-topic') return unsent;
+    const isUncertain = passed === 'done' && facts.entry?.dueAtMs !== undefined && !facts.delay;
+    return { cause: passed, level: 'ok', isUncertain };
+  }
   const behind = stream && !isNext ? diagnose(stream) : undefined;
   if (parked)
     return {

@@ -24,6 +24,10 @@ export type Finding = Pick<Diagnosis, 'cause' | 'level'> & {
   readonly hasOutdatedLetter?: boolean;
   /** Only a cancellation has named the id. */
   readonly isUnmatched?: boolean;
+  /** The message's delay id belongs to another message now. */
+  readonly isIdReused?: boolean;
+  /** The records leave open how the message ended. */
+  readonly isUncertain?: boolean | undefined;
   /** The next attempt is long overdue. */
   readonly isStalled?: boolean;
   readonly isRepublished?: boolean;
@@ -53,6 +57,8 @@ export function described(finding: Finding): Diagnosis {
     areLettersUnread,
     hasOutdatedLetter,
     isUnmatched,
+    isIdReused,
+    isUncertain,
     isStalled,
     isRepublished,
     wasTried,
@@ -150,7 +156,13 @@ const texts: Readonly<
     hasUnhandled,
     areLettersUnread,
     hasOutdatedLetter,
+    isUncertain,
   }) => {
+    if (isUncertain)
+      return [
+        'The stream has passed the message, which was delayed.',
+        'No record shows any more whether it was handled or cancelled.',
+      ];
     if (!isStream) return ['The message is done.', hasOutdatedLetter && outdatedLetterText];
     if (deadLetters || hasUnhandled)
       return [
@@ -172,7 +184,7 @@ const texts: Readonly<
   },
   skipped: () => [
     'The message was skipped, or is older than this consumer’s start in the stream.',
-    'A subscription does not receive the messages that were published before it existed.',
+    'A subscription does not receive the messages that were published before it existed, or that its filter excludes.',
   ],
   cancelled: (finding, subject) =>
     finding.isUnmatched
@@ -180,8 +192,25 @@ const texts: Readonly<
           'A cancellation has named this id, but no delayed message has had the id.',
           'The cancellation is remembered, in case its message is still on its way. Otherwise it has named a wrong id.',
         ]
-      : [`${subject} was delayed and then cancelled.`, skipping(finding)],
-  discarded: () => ['The message was a dead letter, and was discarded or sent again.'],
+      : [
+          `${subject} was delayed and then cancelled${finding.isIdReused ? ', or replaced by another message with its delay id' : ''}.`,
+          skipping(finding),
+        ],
+  discarded: ({ isUncertain }) =>
+    isUncertain
+      ? [
+          'The message was a dead letter, and was discarded or sent again.',
+          'Its record does not say which.',
+        ]
+      : ['The message was a dead letter, and was discarded.'],
+  redriven: () => [
+    'The message was a dead letter, and was published again.',
+    'That copy is a new message to Pub/Sub, and may have another sequence number.',
+  ],
+  erased: ({ isUncertain }) => [
+    'The message was erased.',
+    isUncertain && 'No record shows whether it was handled before that.',
+  ],
   running: ({ queue, attempts = 1 }, subject) =>
     queue
       ? [`Queue ${shortName(queue)} is running.`]

@@ -29,7 +29,7 @@ export type EntryFacts = Pick<
 
 export type DelayFacts = Pick<
   DelayRow,
-  'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs'
+  'id' | 'generation' | 'state' | 'dueAtMs' | 'queue' | 'messageId' | 'writtenAtMs' | 'isErased'
 > & {
   /** Empty if only a cancellation has named the id. */
   readonly target?: string;
@@ -42,9 +42,11 @@ export type DelayFacts = Pick<
 
 export type LetterFacts = Pick<
   DeadLetterRecord,
-  'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs'
+  'state' | 'reason' | 'attempts' | 'failure' | 'deadAtMs' | 'closing'
 > & {
   readonly id: string;
+  /** For a closed one, when it was closed. */
+  readonly writtenAtMs?: number;
   /** While it is `retrying`. A run that is under way keeps it in the future. */
   readonly dueAtMs?: number;
   readonly outOfOrder?: OutOfOrder;
@@ -148,6 +150,10 @@ export type MessageFacts = MessageRecords & {
   readonly orderingQueue?: OrderingQueueFacts | undefined;
   /** The registered subscriptions of its topic, if no consumer knows the message. */
   readonly topicSubscriptions?: readonly SubscriptionAge[] | undefined;
+  /** When `erase` removed it. It may have been handled before. */
+  readonly erasedAtMs?: number | undefined;
+  /** When it was cancelled or replaced, if its delay id belongs to another message now. */
+  readonly withdrawnAtMs?: number | undefined;
   /** `letter` is still open, although the message has been handled. */
   readonly isLetterOutdated?: boolean | undefined;
   /** The replay that is known to cover it. */

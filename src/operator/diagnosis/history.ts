@@ -1,16 +1,22 @@
 import type { DelayRow, EntryRow, Written } from '../../shared/backends/store/inspection.ts';
+import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
 import type { Stored } from '../../shared/core/ports.ts';
 import type { DedupRecord } from '../../shared/dedup/decide.ts';
 import { lastFailureOf } from '../../shared/dedup/record.ts';
+import { closingOf } from '../../shared/failures/dead-letters/decide.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
-import { passedBy } from './decide.ts';
+import type { LetterFacts } from './facts.ts';
 
-/** What happened to a message. `written`: into the outbox, without a sequence number. */
+/**
+ * What happened to a message. `written`: into the outbox, without a sequence number. `dead`: it
+ * became a dead letter. `closed`: that was closed, and its record does not say how.
+ */
 export type HistoryEvent = {
   readonly what:
     | ('written' | 'numbered' | 'published' | 'refused' | 'delayed' | 'released' | 'cancelled')
-    | ('parked' | 'running' | 'failed' | 'done');
+    | ('parked' | 'running' | 'failed' | 'done')
+    | ('dead' | 'discarded' | 'redriven' | 'erased' | 'closed');
   /** `undefined` if the time was not stored. */
   readonly atMs: number | undefined;
 };
@@ -25,27 +31,22 @@ export type MessageRecords = {
   readonly record: (Stored<DedupRecord> & Partial<Written>) | undefined;
   readonly cursor: Stored<Cursor> | undefined;
   readonly parked: Written | undefined;
-  /** A cursor moves past a dead or diverted message as it does past a handled message. */
-  readonly isUnhandled?: boolean;
+  readonly letter?: LetterFacts | undefined;
 };
 
 /** The history of a message in order of time. */
-export function historyEventsOf({
-  place,
-  entry,
-  delay,
-  record,
-  parked,
-  cursor,
-  isUnhandled,
-}: MessageRecords): readonly HistoryEvent[] {
+export function historyEventsOf(
+  { place, entry, delay, record, parked, letter }: Omit<MessageRecords, 'cursor'>,
+  { cause, sinceMs }: Pick<Diagnosis, 'cause' | 'sinceMs'>,
+): readonly HistoryEvent[] {
   const steps: HistoryEvent[] = [];
   const add = (what: HistoryEvent['what'], atMs: number | undefined) =>
     void steps.push({ what, atMs });
   if (entry) add(place ? 'numbered' : 'written', entry.createdAtMs);
   if (entry?.state === 'dead') add('refused', entry.writtenAtMs);
   if (delay && delay.target !== '') add('delayed', delay.createdAtMs);
-  if (delay?.state === 'cancelled') add('cancelled', delay.writtenAtMs);
+  else if (entry?.dueAtMs !== undefined) add('delayed', entry.createdAtMs);
+  if (delay?.state === 'cancelled' && cause !== 'erased') add('cancelled', delay.writtenAtMs);
   if (delay?.state === 'fired') add('released', delay.writtenAtMs);
   if (parked) add('parked', parked.createdAtMs);
   if (record) {
@@ -55,15 +56,16 @@ export function historyEventsOf({
     const failure = lastFailureOf(record.record);
     if (failure) add('failed', failure.failedAtMs);
   }
+  // The dead letter of a conflict is about a second message with the key.
+  const own = letter?.reason === 'conflict' && record?.record.state === 'done' ? undefined : letter;
+  const closing = own?.state === 'closed' ? (closingOf(own) ?? 'closed') : undefined;
+  // That time is by a worker's clock.
+  if (own) add('dead', Math.max(own.deadAtMs, entry?.createdAtMs ?? 0));
+  if (closing && closing !== 'handled') add(closing, own?.writtenAtMs);
+  if (!closing && (cause === 'erased' || (cause === 'cancelled' && !delay))) add(cause, sinceMs);
   if (record?.record.state === 'done') add('done', record.writtenAtMs);
-  else if (
-    place &&
-    cursor &&
-    !isUnhandled &&
-    record?.record.state !== 'failed' &&
-    passedBy(cursor.record, place) === 'done'
-  )
-    add('done', undefined);
+  else if (cause === 'done' && (closing || entry?.dueAtMs === undefined || delay))
+    add('done', own?.writtenAtMs);
   if (entry?.state === 'published' && entry.dueAtMs === undefined) {
     // The publisher marks the entry after the publish, when the message may already have been
     // handled.

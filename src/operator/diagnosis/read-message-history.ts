@@ -9,6 +9,7 @@ import { type ReplayOfMessage, replayOfMessage, subscriptionOf } from './decide-
 import type { DelayFacts, LetterFacts } from './facts.ts';
 import { type HistoryEvent, historyEventsOf } from './history.ts';
 import { searchDeadLetter } from './read-dead-letter.ts';
+import type { ReadEnds } from './read-ended.ts';
 import { readHead } from './read-head.ts';
 import {
   affordable,
@@ -59,6 +60,7 @@ export interface HistoryParts {
   readonly search: MessageSearch;
   readonly rows: MessageRows;
   readonly nowMs: number;
+  readonly readEnds: ReadEnds;
   readonly pausesOf: Awaited<ReturnType<Reading['pauses']>>;
   readonly registered: Parameters<typeof subscriptionOf>[0];
 }
@@ -180,11 +182,12 @@ function withDeadLetterConsumers(
   only: string | undefined,
 ): readonly ConsumerRows[] {
   const seen = [...recorded];
-  for (const { consumer, state } of letters)
+  for (const { consumer, state, closing, retries } of letters)
     if (
       consumer !== '' &&
       consumer === (only ?? consumer) &&
-      state !== 'closed' &&
+      // A retry may have handled it so long ago that its dedup record has expired.
+      (state !== 'closed' || closing || retries === 0) &&
       !seen.some((one) => one.consumer === consumer)
     )
       seen.push({ consumer });
@@ -232,7 +235,7 @@ async function readClosedInReplay(
 }
 
 async function readHistory(
-  { search, nowMs, pausesOf, registered }: HistoryParts,
+  { search, nowMs, readEnds, pausesOf, registered }: HistoryParts,
   here: RowsAtPlace,
   ofConsumer: ConsumerRows,
 ): Promise<MessageHistory> {
@@ -251,8 +254,10 @@ async function readHistory(
     consumer === undefined || subscription === undefined
       ? undefined
       : replayOfMessage({ consumer, subscription }, { ...found, record });
+  const key = entry?.key ?? record?.record.key ?? search.key;
   const facts = {
     ...found,
+    ...(await readEnds({ ...found, key, run: record, letter })),
     coveringReplay: replay?.isEstimate ? undefined : replay,
     run: record,
     cursor: head?.cursor ?? cursor,
@@ -290,7 +295,7 @@ async function readHistory(
     diagnosis: dependsOnTask ? reading.withNotChecked(diagnosis) : diagnosis,
     subscription,
     replay,
-    steps: historyEventsOf({ ...found, record, isUnhandled: diagnosis.cause !== 'done' }),
+    steps: historyEventsOf({ ...found, record, letter }, diagnosis),
     body:
       stored ?? (entry && (entry.state !== 'published' || entry.keepBody) ? entry.body : undefined),
     result: record?.record.state === 'done' ? resultName(record.recordKey) : undefined,
@@ -301,5 +306,5 @@ async function readHistory(
 async function firstUnhandled(reading: Reading, letters: readonly LetterFacts[]) {
   const open = letters.filter(({ state }) => state !== 'closed');
   if (open.length > 1) for (const one of open) if (!(await reading.isOutdated(one))) return one;
-  return letters[0];
+  return open[0] ?? letters.toSorted((one, other) => other.deadAtMs - one.deadAtMs)[0];
 }

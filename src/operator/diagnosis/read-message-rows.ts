@@ -82,7 +82,12 @@ export async function readMessageRows(search: MessageSearch): Promise<MessageRow
   const records = await recordsOf(reading, keys, firstRounds);
   // A message that could not be parsed has no dedup record.
   const mayBeDiscarded =
-    records.length < looked.length || records.some(({ record }) => record.state !== 'done');
+    records.length < looked.length ||
+    records.some(({ record }) => record.state !== 'done') ||
+    // A redrive may have given the message a second sequence number.
+    entries.some((one) =>
+      records.some(({ record }) => placeKey(record.seqRef) !== placeKey(placeOf(one))),
+    );
   const letters = [
     ...dead,
     ...(mayBeDiscarded ? await reading.letters(['closed'], ...keyFilters) : []),

@@ -36,6 +36,8 @@ export const titles: Readonly<Record<Cause, string>> = {
   cancelled: 'Cancelled messages',
   skipped: 'Skipped messages',
   discarded: 'Discarded messages',
+  redriven: 'Redriven messages',
+  erased: 'Erased messages',
   done: 'Done',
   unknown: 'Unknown streams',
 };

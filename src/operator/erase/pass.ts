@@ -3,7 +3,7 @@ import type { Log, System } from '../../shared/core/ports.ts';
 import { isReadable, settledPut } from '../../shared/core/records.ts';
 import { forEachConcurrently, withStoreTimeouts } from '../../shared/core/time.ts';
 import { closed } from '../../shared/failures/dead-letters/decide.ts';
-import type { ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
+import type { Closing, ListedDeadLetter } from '../../shared/failures/dead-letters/store.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 import type { Listed, ListedRecords } from '../../shared/fifo/retention/stream-records.ts';
 
@@ -63,11 +63,12 @@ export const partsFor = <S>(system: System, store: S) => ({
 });
 
 /** The change that closes a dead letter. */
-export function closingOf(
+export function closingChange(
   { store, system }: RemovalParts,
   { id, record, version }: ListedDeadLetter,
+  how: Closing,
 ): Change {
-  const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() });
+  const write = closed({ ...record, rev: record.rev + 1, opId: system.randomId() }, how);
   const letters = partsFor(system, store.deadLetters);
   return async () =>
     (await settledPut(letters, id, write, version, write.keepMs)).kind === 'applied';

@@ -31,6 +31,8 @@ export const stateOfCause = {
   skipped: 'done',
   cancelled: 'done',
   discarded: 'done',
+  redriven: 'done',
+  erased: 'done',
   running: 'running',
   'handler-hung': 'hung',
   'process-died': 'hung',

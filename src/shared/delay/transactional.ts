@@ -40,6 +40,13 @@ export type WithinStores<Transaction> = {
 };
 
 /**
+ * The key of a tombstone in the outbox (**wire**). It is not the message's key, under which the
+ * tools would report the message as published.
+ */
+export const tombstoneKeyOf = (of: Pick<DelayRecord, 'target' | 'seqRef'>): string =>
+  `ptk-tombstone~${hash(numberOf(of))}`;
+
+/**
  * Writes an entry, and moves the tombstones that it owes to the outbox. They must wait for the
  * commit, because after a rollback their messages are still due.
  */
@@ -51,8 +58,7 @@ async function writeWithin<Transaction>(
 ): Promise<void> {
   const tombstones = record.owed.map((owed) => {
     const message = tombstoneFor(owed.key, owed.seqRef, owed.reason, attributesOf(owed));
-    // Not the message's key, under which the tools would report the message as published.
-    const key = `ptk-tombstone~${hash(numberOf(owed))}`;
+    const key = tombstoneKeyOf(owed);
     return unorderedEntry({ stream: '', topic: owed.target, key, message }, nowMs);
   });
   await allEnded([

@@ -437,7 +437,7 @@ test("a dead letter under another key is found among a stream's 300, and a searc
       store.deadLetters.put(String(n).padStart(32, '0'), letter, 'absent', minute),
     ),
   );
-  const steps = [{ what: 'numbered' }, { what: 'published' }];
+  const steps = [{ what: 'numbered' }, { what: 'published' }, { what: 'dead' }];
   expect((await read(readMessage, 'a')).lives).toMatchObject([
     { diagnosis: { cause: 'dead-letter' }, steps },
   ]);

@@ -62,7 +62,7 @@ test('the former sequence number of a redriven message is not done while the mes
   await acceptNew(environment(), 'dead-letters', '--topic', 'events');
   await wait();
   await storedIn(ptk, 'dedup').update({ state: 'running' }, recordId);
-  expect(await causes()).toEqual(['discarded', 'handler-failed']);
+  expect(await causes()).toEqual(['redriven', 'handler-failed']);
 });
 
 test('the record of a crashed retry is not reported after a replay has handled the message', async () => {

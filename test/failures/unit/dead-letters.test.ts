@@ -60,11 +60,13 @@ test('a topic dead letter is a copy only if its mark matches and Pub/Sub did not
   expect([copy, ...others].map(recordIdOfCopy)).toEqual([id, undefined, undefined, undefined]);
 });
 
-test('a closed record is kept over 31 days if a topic has a copy, otherwise one hour', () => {
+test('a closed record is kept over 31 days if a topic has a copy or it was discarded or redriven, otherwise one hour', () => {
   expect([
-    closed(recordOf({ topic: 't' })).keepMs > 31 * 86_400_000,
-    closed(recordOf({})).keepMs,
-  ]).toEqual([true, 3_600_000]);
+    closed(recordOf({ topic: 't' }), 'handled').keepMs > 31 * 86_400_000,
+    closed(recordOf({}), 'discarded').keepMs > 31 * 86_400_000,
+    closed(recordOf({}), 'redriven').keepMs > 31 * 86_400_000,
+    closed(recordOf({}), 'handled').keepMs,
+  ]).toEqual([true, true, true, 3_600_000]);
 });
 
 test.each([

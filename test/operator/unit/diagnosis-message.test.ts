@@ -1,8 +1,9 @@
 import { describe, expect, test } from 'vitest';
 import { diagnose } from '../../../src/operator/diagnosis/decide.ts';
-import type { MessageFacts } from '../../../src/operator/diagnosis/facts.ts';
+import type { LetterFacts, MessageFacts } from '../../../src/operator/diagnosis/facts.ts';
 import { historyEventsOf, type MessageRecords } from '../../../src/operator/diagnosis/history.ts';
 import type { DedupRecord } from '../../../src/shared/dedup/decide.ts';
+import type { Closing } from '../../../src/shared/failures/dead-letters/store.ts';
 import { type Cursor, freshCursor } from '../../../src/shared/fifo/cursor.ts';
 import { dedupRecord } from '../../support/data/dedup-records.ts';
 
@@ -211,9 +212,56 @@ describe('the diagnosis of a message', () => {
   });
 });
 
+const closedAs = (how: Closing | undefined, deadAtMs = 4_000): LetterFacts => ({
+  id: 'a',
+  state: 'closed',
+  reason: 'attempts',
+  attempts: 1,
+  failure: null,
+  deadAtMs: 4_000,
+  writtenAtMs: 5_000,
+  ...(how && { closing: { how, deadAtMs } }),
+});
+
+describe('a message that its stream has passed without a dedup record', () => {
+  const entry = { state: 'published', attempts: 0, writtenAtMs: 1 } as const;
+  const delayed = { ...entry, dueAtMs: 2 * nowMs };
+  const delay = {
+    id: 'd',
+    generation: 1,
+    state: 'cancelled',
+    dueAtMs: 2 * nowMs,
+    queue: 'q',
+    messageId: null,
+    writtenAtMs: 6_000,
+  } as const;
+
+  test.each<[string, Partial<MessageFacts>, RegExp, number | undefined]>([
+    ['cancelled', { delay }, /^cancelled .*cancelled\. $/, 6_000],
+    ['replaced', { entry: delayed, withdrawnAtMs: 7 }, /^cancelled .*or replaced/, 7],
+    ['erased while delayed', { delay: { ...delay, isErased: true } }, /^erased [^.]*\. $/, 6_000],
+    ['erased', { entry, erasedAtMs: 8 }, /^erased .*whether it was handled/, 8],
+    ['refused', { entry: { ...entry, state: 'dead' } }, /^refused-by-topic/, 1],
+    ['delayed, without a ledger entry', { entry: delayed }, /handled or cancelled/, undefined],
+    ['discarded', { letter: closedAs('discarded') }, /^discarded .*was discarded\. $/, 5_000],
+    ['redriven', { letter: closedAs('redriven') }, /^redriven /, 5_000],
+    ['handled by a retry', { letter: closedAs('handled') }, /^done /, undefined],
+    ['closed without saying how', { letter: closedAs(undefined) }, /or sent again/, 5_000],
+    ['closed again without saying how', { letter: closedAs('redriven', 1) }, /or sent/, 5_000],
+  ])('%s', (_, facts, text, atMs) => {
+    const passed = { of: 'message', place, cursor: cursor({ last: 4 }), nowMs } as const;
+    const { cause, summary, advice, sinceMs } = diagnose({ ...passed, ...facts });
+    expect(`${cause} ${summary} ${advice}`).toMatch(text);
+    expect(sinceMs).toBe(atMs);
+  });
+});
+
 describe('the timeline of a message is chronological', () => {
-  const steps = (changes: Partial<MessageRecords>) =>
-    historyEventsOf(traces(changes)).map(({ what, atMs }) => `${what} ${atMs}`);
+  const steps = (changes: Partial<MessageRecords>) => {
+    const { record: run, cursor, letter } = traces(changes);
+    const diagnosis = diagnose({ of: 'message', place, run, cursor, letter, nowMs });
+    return historyEventsOf(traces(changes), diagnosis).map(({ what, atMs }) => `${what} ${atMs}`);
+  };
 
   test.each<[string, Partial<MessageRecords>, string[]]>([
     [
@@ -240,6 +288,11 @@ describe('the timeline of a message is chronological', () => {
       'if the completion time was not recorded',
       { cursor: cursor({ last: 4 }) },
       ['numbered 1000', 'published 1500', 'done undefined'],
+    ],
+    [
+      'if its dead letter was discarded',
+      { cursor: cursor({ last: 4 }), letter: closedAs('discarded') },
+      ['numbered 1000', 'published 1500', 'dead 4000', 'discarded 5000'],
     ],
     [
       'if the message was delayed',

@@ -41,6 +41,7 @@ const rowFields = [
   'topic',
   'imported',
   'batch',
+  'closing',
   'groupOrder',
   'message.attributes',
   'message.orderingKey',

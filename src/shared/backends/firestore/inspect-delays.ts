@@ -18,6 +18,7 @@ const fields = [
   'recurrence',
   'queue',
   'failure',
+  'erasedKey',
 ];
 
 const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];

@@ -260,7 +260,7 @@ type DelayFields =
 /** A form sends `version` back, so that an action changes only what its page showed. */
 export type DelayRow = Pick<DelayRecord, DelayFields> &
   Written &
-  HasBody & { readonly version: Version; readonly failure?: Failure };
+  HasBody & { readonly version: Version; readonly failure?: Failure; readonly isErased?: true };
 
 export interface DelayQueries {
   /**

@@ -118,6 +118,7 @@ export function delayRowOf(found: Listed<DelayRecord>): DelayRow {
     queue,
     version: found.version,
     ...releaseFailureIn(found.record),
+    ...(state === 'cancelled' && found.record.erasedKey === key && { isErased: true }),
     ...storedIn('delays', found),
   };
 }

@@ -33,7 +33,11 @@ export async function hasHandledMessage(
 async function closeIfHandled(parts: DeadLetterParts, letter: ListedDeadLetter): Promise<void> {
   const { id, record, version } = letter;
   if (!isReadable(record) || !(await hasHandledMessage(parts, record))) return;
-  const write = { ...closed(record), rev: record.rev + 1, opId: parts.system.randomId() };
+  const write = {
+    ...closed(record, 'handled'),
+    rev: record.rev + 1,
+    opId: parts.system.randomId(),
+  };
   const put = await settledPut(parts, id, write, version, write.keepMs);
   if (put.kind === 'applied')
     parts.log.info(

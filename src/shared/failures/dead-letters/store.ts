@@ -39,7 +39,7 @@ export type DeadLetterRecord = {
   /** The last call that recorded, retried or discarded it. */
   readonly opId: string;
   readonly leaseMs: number;
-  /** `retrying`: waits for its consumer, or is running there. `closed`: handled or discarded. */
+  /** `retrying`: waits for its consumer, or is running there. `closed`: see `Closing`. */
   readonly state: 'dead' | 'retrying' | 'closed';
   /**
    * Both are empty for a delayed message that could not be published, or an import that does not
@@ -81,7 +81,12 @@ export type DeadLetterRecord = {
   readonly imported?: boolean;
   /** The "retry all" or "discard all" that last changed it; empty if there was none. */
   readonly batch?: string;
+  /** How it was closed. Read it with `closingOf`: a stored record may keep an earlier closing. */
+  readonly closing?: { readonly how: Closing; readonly deadAtMs: number };
 };
+
+/** `redriven`: its message was published again. */
+export type Closing = 'handled' | 'discarded' | 'redriven' | 'erased';
 
 /**
  * A record matches if it equals every member that is set. `errorName` and `errorCode` are those of
