@@ -2,6 +2,9 @@ import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { type Caller, mayAct } from './guard.ts';
 import { sections } from './sections.ts';
+import { isAsking } from './view/confirm.ts';
+import { html } from './view/html.ts';
+import { pauseWarning } from './view/pause.ts';
 import type { Action, ActionResult, View } from './view/view.ts';
 
 const actions = new Map<string, Action>(
@@ -12,6 +15,31 @@ const looks = new Map<string, Action>(
 );
 
 const actionIn = (form: URLSearchParams): string => form.get('action') ?? '';
+
+/** The actions that answer the field `ask` with a confirmation, and then change nothing. */
+const asking = [
+  'delay.reschedule',
+  'fifo.resumeAll',
+  'fifo.skipAll',
+  'letters.discard',
+  'letters.discardAll',
+  'letters.import',
+  'letters.retry',
+  'letters.retryAll',
+];
+
+/** Whether the form only shows data or a confirmation. */
+export const isRepeatable = (form: URLSearchParams): boolean =>
+  looks.has(actionIn(form)) || (isAsking(form) && asking.includes(actionIn(form)));
+
+/** The actions whose effect waits while their consumer is paused. */
+const needingWorker = [
+  'fifo.resume',
+  'fifo.skip',
+  'letters.retry',
+  'message.retry',
+  'message.retryAll',
+];
 
 /**
  * Whether the user may run the form's action. Actions that only show data need only read access.
@@ -35,6 +63,12 @@ async function hasSubject({ operator }: View, form: URLSearchParams): Promise<bo
 const fallbackRefusal =
   'Nothing was changed: the database at DATABASE_URL could not be reached, and Firestore does not know this name. Restart the console when Postgres is back, or set STORE=firestore.';
 
+/** Whether the viewer may run all actions, some of them or none. */
+export function permittedActions(view: Pick<View, 'may'>): 'all' | 'some' | 'none' {
+  const { length } = [...actions.keys()].filter(view.may);
+  return length === actions.size ? 'all' : length > 0 ? 'some' : 'none';
+}
+
 /** Runs the action of a form. */
 export async function acted(view: View, form: URLSearchParams): Promise<ActionResult> {
   const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
@@ -42,7 +76,10 @@ export async function acted(view: View, form: URLSearchParams): Promise<ActionRe
   try {
     if (view.isFallback && !(await hasSubject(view, form)))
       return { kind: 'refused', text: fallbackRefusal };
-    return await act(view, form);
+    const outcome = await act(view, form);
+    if (outcome.kind !== 'done' || !needingWorker.includes(actionIn(form))) return outcome;
+    const paused = await pauseWarning(view, outcome.about?.consumer);
+    return { ...outcome, text: html`${outcome.text}${paused}` };
   } catch (error) {
     const isOfForm = ['MALFORMED_MESSAGE', 'INVALID_SETTINGS'].includes(errorCodeOf(error) ?? '');
     if (isOfForm) return { kind: 'refused', text: `Nothing was changed: ${textOf(error)}.` };

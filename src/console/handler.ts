@@ -9,8 +9,9 @@ import { assets } from './assets.ts';
 import { type Caller, checkedCaller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
 import { openPageReports } from './reads/page-reports.ts';
+import { keepResult, resultParameter, takeResult } from './results.ts';
 import { decodedFields } from './view/fields.ts';
-import type { Connection, Cost, View } from './view/view.ts';
+import type { ActionResult, Connection, Cost, View } from './view/view.ts';
 
 export type HandlerParts = {
   /** Opens the connection. Called for the first page, because Google's clients are slow to load. */
@@ -45,7 +46,12 @@ export function createHandler({
   redact = (body) => body,
 }: HandlerParts): RequestListener {
   const names = hosts.map((host) => host.toLowerCase());
-  let opened: Promise<{ readonly connection: Connection; readonly answers: Answers }> | undefined;
+  let opened:
+    | Promise<{
+        readonly connection: Connection;
+        readonly answers: Answers;
+      }>
+    | undefined;
   const connected = () => {
     opened ??= open().then((connection) => {
       const { system, place } = connection;
@@ -77,7 +83,7 @@ export function createHandler({
   const viewOf = async (
     caller: Caller,
     mount: string,
-  ): Promise<{ readonly view: View; readonly cost: Cost; forget(): void }> => {
+  ): Promise<{ readonly view: View; readonly cost: Cost }> => {
     const { connection, answers } = await connected();
     const cost = { documents: 0, lacksIndex: false };
     const view: View = {
@@ -99,9 +105,19 @@ export function createHandler({
           shown?.kind === 'result' ? Object(shown.value)[name] : undefined;
         return { message: text('message'), stack: text('stack') };
       },
+      typed: () => undefined,
       may: (action) => mayAct(caller.access, action),
     };
-    return { view, cost, forget: answers.forget };
+    return { view, cost };
+  };
+
+  const run = async (view: View, caller: Caller, form: URLSearchParams): Promise<ActionResult> => {
+    const outcome = await acted(view, form);
+    if (outcome.kind !== 'question') {
+      noted(log, caller, form, outcome);
+      (await connected()).answers.forget();
+    }
+    return outcome;
   };
 
   const answer = async (
@@ -138,16 +154,35 @@ export function createHandler({
         headers: { location: `${mounted.split('/').at(-1)}/${search && `?${search}`}` },
       };
 
-    const { view, cost, forget } = await viewOf(
-      caller,
-      mounted.slice(0, mounted.lastIndexOf('/') + 1),
-    );
-    const outcome = form && (await acted(view, form));
-    if (form && outcome && outcome.kind !== 'question') {
-      noted(log, caller, form, outcome);
-      forget();
+    const mount = mounted.slice(0, mounted.lastIndexOf('/') + 1);
+    const { view, cost } = await viewOf(caller, mount);
+    const query = new URLSearchParams(search);
+    const resultId = query.get(resultParameter);
+    query.delete(resultParameter);
+    // An action is never answered with a page, so that Back and reload cannot post it again.
+    if (form) {
+      const outcome = await run(view, caller, form);
+      if (outcome.location !== undefined)
+        return { status: 303, headers: { location: outcome.location } };
+      const { id, cookie } = keepResult(request, caller, form, outcome);
+      query.set(resultParameter, id);
+      const headers = { location: `?${query}#result` };
+      // An emulator is one process, and its forms may hold a message's body.
+      return { status: 303, headers, cookie: view.emulator ? undefined : cookie };
     }
-    return await pageReply({ view, path, query: new URLSearchParams(search), outcome, cost });
+    const { posted, cookie } = takeResult(request, caller, resultId);
+    const outcome =
+      posted?.outcome ??
+      (posted && isAllowed(caller, posted.form) ? await run(view, caller, posted.form) : undefined);
+    const refused = outcome?.kind === 'refused' ? posted?.form : undefined;
+    const typed: View['typed'] = (...actions) =>
+      refused && actions.includes(refused.get('action') ?? '')
+        ? Object.fromEntries(refused)
+        : undefined;
+    return {
+      ...(await pageReply({ view: { ...view, typed }, path, query, outcome, cost })),
+      cookie,
+    };
   };
 
   return (request, response) => {
@@ -155,7 +190,8 @@ export function createHandler({
       (reply) => send(request, response, reply),
       (error: unknown) => {
         log.error(failureOf(error), 'console: a request failed');
-        send(request, response, textReply(503, textOf(error)));
+        // This page has no script, so the browser itself must try again.
+        send(request, response, textReply(503, textOf(error), { refresh: '5' }));
       },
     );
   };
@@ -181,8 +217,10 @@ const everyHeader = {
 function send(
   { method }: IncomingMessage,
   response: ServerResponse,
-  { status, type = 'text/plain', body = '', headers }: Reply,
+  { status, type = 'text/plain', body = '', headers, cookie }: Reply,
 ): void {
+  // Append, because the app around the console may have set cookies of its own.
+  if (cookie !== undefined) response.appendHeader('set-cookie', cookie);
   const own = {
     'content-type': `${type}; charset=utf-8`,
     'content-length': Buffer.byteLength(body),

@@ -1,6 +1,7 @@
 import type { Badges } from '../operator/reports/badges.ts';
+import { permittedActions } from './acting.ts';
 import { type Html, html, link } from './view/html.ts';
-import { instant, plural, shortCount } from './view/parts.ts';
+import { instant, plural, prose, shortCount } from './view/parts.ts';
 import type { ActionResult, Badge, Cost, DataLocation, Section, View } from './view/view.ts';
 
 export type Frame = {
@@ -28,7 +29,8 @@ export function framed(
   });
   const isPage = outcome?.isPage ?? outcome?.kind === 'question';
   const result =
-    outcome && html`<div class="outcome ${outcome.kind}" role="status">${outcome.text}</div>`;
+    outcome &&
+    html`<span id="result"></span><div class="outcome ${outcome.kind}" role="status">${typeof outcome.text === 'string' ? prose(outcome.text) : outcome.text}</div>`;
   return html`<!doctype html>
 <html lang="en">
 <head>
@@ -47,6 +49,7 @@ ${bar(view.place)}
 <input name="key" type="search" placeholder="Message key" aria-label="Message key" required>
 <button>Find</button>
 </form>
+${accessNotes[permittedActions(view)]}
 </header>
 ${isPage && result}
 <main><div id="warnings" data-live>${cost.lacksIndex && lacksIndex}${mayBeWrongDatabase && unusedFirestore}</div>${main.withBelowHeading(!isPage && result)}</main>
@@ -64,6 +67,12 @@ const badgeOf = ({ count, tone, what }: Badge): Html | undefined =>
   count?.count
     ? html` <span class="badge ${tone}" title="${shortCount(count)} ${what}">${shortCount(count)}</span>`
     : undefined;
+
+const accessNotes = {
+  all: undefined,
+  some: html`<p class="access"><b>Limited access.</b> Buttons are hidden for the actions that this console does not allow you.</p>`,
+  none: html`<p class="access"><b>Read-only.</b> Buttons that change something need <code>--allow-actions</code> or, in an app, the access <code>act</code>.</p>`,
+};
 
 const lacksIndex = html`<p class="notice">This page is incomplete: a database index is missing or still being built. Run <code>npx pubsub-toolkit doctor</code>.</p>`;
 

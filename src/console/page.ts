@@ -11,6 +11,7 @@ export type Reply = {
   readonly type?: string;
   readonly body?: string;
   readonly headers?: Readonly<Record<string, string>>;
+  readonly cookie?: string | undefined;
 };
 
 export type AskedPage = {
@@ -18,7 +19,7 @@ export type AskedPage = {
   /** The `path` of the requested `Section`. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** The result of the action that was posted with this request, if any. */
+  /** The result of the action that redirected to this page, if any. */
   readonly outcome: ActionResult | undefined;
   readonly cost: Cost;
 };
@@ -27,8 +28,6 @@ export type AskedPage = {
 export async function pageReply({ view, path, query, outcome, cost }: AskedPage): Promise<Reply> {
   const isThere = ({ needsEmulator }: Section) => !needsEmulator || view.emulator !== undefined;
   const section = sections.find((known) => known.path === path && isThere(known));
-  if (outcome?.location !== undefined)
-    return { status: 303, headers: { location: outcome.location } };
   // Ignore a failure to read the menu's counts, so that a page that needs no database still works
   // during an outage.
   const badges = view.read('badges').catch(() => undefined);
@@ -64,7 +63,11 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
     if (errorCodeOf(error) === 'MALFORMED_MESSAGE')
       return reply(400, notice(`Invalid request: ${textOf(error)}.`));
     view.log.error({ page: path, ...failureOf(error) }, 'console: a page failed');
-    return reply(503, notice(`This could not be read: ${textOf(error)}`));
+    // `script.js` replaces this notice with the page once it can be read.
+    return reply(
+      503,
+      html`<p class="notice" id="unread">This could not be read: ${textOf(error)}</p>`,
+    );
   }
 }
 

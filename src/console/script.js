@@ -7,17 +7,34 @@
   const kept = { zone: 'local', refresh: 'on', ...JSON.parse(localStorage.getItem('ptk') ?? '{}') };
   const all = (root, selector) => [...root.querySelectorAll(selector)];
 
-  const textIn = (date, timeZone) =>
-    date.toLocaleString('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' }) +
-    (timeZone ? ' UTC' : '');
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const zone = () => (kept.zone === 'utc' ? 'UTC' : localZone);
+  // A time has its offset, such as `+01:00`, which the console's fields and the CLI accept.
+  const textIn = (date, timeZone) => {
+    const offset = date
+      .toLocaleString('en', { timeZone, timeZoneName: 'longOffset' })
+      .split('GMT')[1];
+    const time = date.toLocaleString('sv', { timeZone, dateStyle: 'short', timeStyle: 'medium' });
+    return `${time} ${offset && offset !== '+00:00' ? offset : 'UTC'}`;
+  };
   const showTimes = (root) => {
     for (const time of all(root, 'time')) {
       const date = new Date(time.dateTime);
-      const [local, utc] = [textIn(date), textIn(date, 'UTC')];
-      time.title = `${local} local\n${utc}`;
-      if (!('near' in time.dataset)) time.textContent = kept.zone === 'utc' ? utc : local;
+      time.title = `${textIn(date, localZone)} (${localZone})\n${textIn(date, 'UTC')}`;
+      if (!('near' in time.dataset)) time.textContent = textIn(date, zone());
     }
+    for (const name of all(root, '[data-zone]')) name.textContent = zone();
   };
+  body.addEventListener('formdata', ({ target, formData }) => {
+    if (all(target, '[data-zone]')[0]) formData.set('zone', zone());
+  });
+
+  // An action's result is shown once, so a reload, a refresh and Back ask for the plain page.
+  const address = new URL(location.href);
+  if (address.searchParams.has('result')) {
+    address.searchParams.delete('result');
+    history.replaceState(null, '', address.pathname + address.search);
+  }
 
   // `node.id` would be wrong for a form, because a field named "id" shadows that property.
   const idOf = (node) => node.getAttribute?.('id');
@@ -39,10 +56,11 @@
       if (old.data !== next.data) old.data = next.data;
       return;
     }
+    // A field's value may be the input of a refused form.
+    const own = old.matches('input:not([type=hidden])') ? 'value' : 'open';
     for (const { name } of [...old.attributes])
-      if (name !== 'open' && !next.hasAttribute(name)) old.removeAttribute(name);
-    for (const { name, value } of next.attributes)
-      if (name !== 'open') old.setAttribute(name, value);
+      if (name !== own && !next.hasAttribute(name)) old.removeAttribute(name);
+    for (const { name, value } of next.attributes) if (name !== own) old.setAttribute(name, value);
     const keys = [...next.childNodes].map(keyOf);
     for (const child of [...old.childNodes]) if (!keys.includes(keyOf(child))) child.remove();
     const left = [...old.childNodes];
@@ -106,6 +124,8 @@
       const response = await fetch(location.href);
       const page = new DOMParser().parseFromString(await response.text(), 'text/html');
       showTimes(page);
+      if (response.ok)
+        document.getElementById('unread')?.replaceWith(...all(page, 'main > :not(#warnings)'));
       if (response.ok && !body.classList.toggle('held', disturbs(page))) update(body, page);
       body.classList.toggle('stale', !response.ok);
     } catch {

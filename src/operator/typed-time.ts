@@ -12,6 +12,9 @@ import { malformed } from '../shared/core/errors.ts';
 export const durationMsOf = (text: string): number =>
   /M(?![A-Za-z])|-/.test(text) ? Number.NaN : (parseDuration(text) ?? Number.NaN);
 
+/** What `dueOfText` returns for `now`. */
+export const dueNow = 'PT0S';
+
 /**
  * Converts a typed due time to the `at` of a delayed message. `now` and durations become ISO 8601
  * durations, so that the database's clock decides the time.

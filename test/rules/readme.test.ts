@@ -120,7 +120,7 @@ describe('docs/reference/cli.md', () => {
     return { name, flags, forms: [command, ...forms], text: sectionOf(name) };
   });
 
-  test.each(['now, or an RFC 3339 time', 'accept-new retries', 'firestore.indexes.json; a query'])(
+  test.each(['now, a duration from now', 'accept-new retries', 'firestore.indexes.json; a query'])(
     'keeps the case of the literal value in "%s"',
     (description) => {
       const rows = withoutMarkup(sections.join('')).split('\n');

@@ -12,6 +12,7 @@ import { failureLine, malformed } from '../../shared/core/errors.ts';
 import { isAsking, question } from '../view/confirm.ts';
 import { type Html, html, link } from '../view/html.ts';
 import { countCell, linkTo, plural, streamLink } from '../view/parts.ts';
+import { pauseWarning } from '../view/pause.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 import { bulkButton } from './blocked-groups.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
@@ -39,7 +40,11 @@ function selectionIn(form: URLSearchParams): BlockedSelection {
   return { consumer, cause, untilMs: form.has('until') ? wholeNumberIn(form, 'until') : undefined };
 }
 
-function questionOf({ verb, streams, excluded }: BulkPlan, form: URLSearchParams): ActionResult {
+async function questionOf(
+  view: View,
+  { verb, streams, excluded }: BulkPlan,
+  form: URLSearchParams,
+): Promise<ActionResult> {
   const groups = groupBlocked(streams);
   const rows = groups.map(({ count, consumer, cause: { reason, failure } }): [string, string] => [
     plural(count, 'stream'),
@@ -63,6 +68,7 @@ function questionOf({ verb, streams, excluded }: BulkPlan, form: URLSearchParams
   return question(confirmed, {
     title: verb === 'resume' ? `Resume ${count}?` : `Skip the failed message of ${count}?`,
     about: [...rows, ...left],
+    warning: await pauseWarning(view, ...groups.map(({ consumer }) => consumer)),
     label: verb === 'resume' ? 'Resume' : 'Skip',
     consequence: `${effect} Streams that block after this page was shown are not included.`,
   });
@@ -86,7 +92,7 @@ const actOnBlocked =
       const why = plan.excluded[0]?.why ?? 'these streams are no longer blocked';
       return { kind: 'nothing', text: `Nothing was changed: ${why}.`, about };
     }
-    if (isAsking(form)) return questionOf(plan, form);
+    if (isAsking(form)) return questionOf(view, plan, form);
     // A second click may have started the job while the streams were being listed.
     if (jobs.find(view, id)) return { ...repeated, location };
     const run: Run = { verb, selection, outcome: countsBefore(plan.streams.length), failures: [] };

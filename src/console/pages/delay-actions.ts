@@ -1,5 +1,6 @@
 import { diagnose } from '../../operator/diagnosis/decide.ts';
 import { dueOfText } from '../../operator/typed-time.ts';
+import { dueTimestampOf } from '../../shared/core/due.ts';
 import { errorCodeOf, textOf } from '../../shared/core/errors.ts';
 import type { Delayed } from '../../shared/delay/client.ts';
 import { isAsking, question } from '../view/confirm.ts';
@@ -48,7 +49,7 @@ async function changeIfCurrent(
     return { ...outcome, about: { ...about, ...outcome.about } };
   } catch (error) {
     if (errorCodeOf(error) !== 'MALFORMED_MESSAGE') throw error;
-    return { kind: 'refused', text: textOf(error), about };
+    return { kind: 'refused', text: `Nothing was changed: ${textOf(error)}.`, about };
   }
 }
 
@@ -64,20 +65,26 @@ const cancel: Action = (view, form) =>
     };
   });
 
+/** A message that is due sooner than this counts as published at once. */
+const soonMs = 1_000;
+
+/** The field `typed` marks the form whose time the user enters. */
 const reschedule = oncePerForm((view, form) =>
   changeIfCurrent(view, form, async (current) => {
     const { id, key, generation } = current;
-    const at = form.get('at') ?? '';
+    const isTyped = form.has('typed');
+    const at =
+      form.get('at') === 'same' && !isTyped
+        ? undefined
+        : dueOfText('the new due time', form.get('at') ?? '', form.get('zone') ?? 'UTC');
+    const nowMs = (view.emulator?.time ?? view.system.clock).nowMs();
+    const isDue = at !== undefined && dueTimestampOf({ at }, nowMs) < nowMs + soonMs;
     const refusal =
       (await view.operator.delays.queueMismatch(id)) ??
-      (at === 'now' ? await whyStopped(view, id) : undefined);
+      (isDue ? await whyStopped(view, id) : undefined);
     if (refusal !== undefined) return { kind: 'refused', text: `Nothing was changed: ${refusal}.` };
-    if (isAsking(form)) return dueNowQuestion(view, form, current);
-    const end = await view.delays.rescheduleSeen(
-      id,
-      at === 'same' ? current.dueAtMs : dueOfText('the new due time', at),
-      { generation },
-    );
+    if (isAsking(form) || (isTyped && isDue)) return dueNowQuestion(form, current, nowMs);
+    const end = await view.delays.rescheduleSeen(id, at ?? current.dueAtMs, { generation });
     if (end.outcome !== 'rescheduled')
       return { kind: 'refused', text: end.outcome === 'changed' ? changedSince : tooLate };
     const after = { generation: end.generation, dueAtMs: end.dueAtMs };
@@ -100,24 +107,29 @@ async function whyStopped({ delays, system }: View, id: string): Promise<string 
   return `${summary} ${advice}`.replace(/\.$/, '');
 }
 
-const dueNowQuestion = (
-  { system, emulator }: View,
+function dueNowQuestion(
   form: URLSearchParams,
   { id, key, target, dueAtMs, recurrence }: Delayed,
-): ActionResult =>
-  question(form, {
+  nowMs: number,
+): ActionResult {
+  const confirmed = new URLSearchParams(form);
+  confirmed.delete('typed');
+  confirmed.set('at', 'now');
+  return question(confirmed, {
     title: 'Publish this message now?',
     about: [
       ['Key', key && named(key)],
       ['Delay id', named(id)],
       ['Topic', topicName(target)],
+      ['Due', html`${instant(dueAtMs)} (${distance(dueAtMs, nowMs)})`],
       [
-        'Due',
-        html`${instant(dueAtMs)} (${distance(dueAtMs, (emulator?.time ?? system.clock).nowMs())})`,
+        'You entered',
+        form.has('typed') ? `${form.get('at')}, which is not in the future` : undefined,
       ],
     ],
     consequence: `It is published at once instead of at its due time${recurrence ? ', and keeps repeating' : ''}. This cannot be undone.`,
     label: 'Due now',
   });
+}
 
 export const delayActions = { 'delay.cancel': cancel, 'delay.reschedule': reschedule };

@@ -9,7 +9,9 @@ import {
   askedButton,
   count,
   distance,
+  dueInput,
   empty,
+  exactLengthOf,
   facts,
   form,
   instant,
@@ -93,7 +95,7 @@ function rowOf(
 
 const repeats = (recurrence: Recurrence): string =>
   'everyMs' in recurrence
-    ? `every ${plural(recurrence.everyMs / 1_000, 'second')}`
+    ? `every ${exactLengthOf(recurrence.everyMs)}`
     : `${recurrence.cron} in ${recurrence.timeZone}`;
 
 async function lateness(view: View): Promise<Html | false> {
@@ -116,9 +118,6 @@ const dueTimes = async (view: View): Promise<Html> =>
     ? timeLine(await view.read('dueTimes', maxCountPerBar))
     : html`<div class="buttons">${form({ action: 'delayed.times', label: 'Chart by due time', fields: {} }, 'quiet')}</div>`;
 
-const barWidth = 50;
-const [tallest, labelHeight] = [64, 13];
-
 /** A bar chart of messages by due time. Each bar covers a longer period than the previous bar. */
 function timeLine({
   bars,
@@ -129,18 +128,14 @@ function timeLine({
 }): Html {
   const highest = Math.max(...bars.map((bar) => bar.count));
   const drawn = bars.map((bar, index) => {
-    const tall = bar.count === 0 ? 0 : Math.max((bar.count / highest) * tallest, 2);
-    const [x, y] = [index * barWidth, labelHeight + tallest - tall];
-    const tone = index === 0 && bar.count > 0 && html` class="bad"`;
-    const text = (atY: number, shown: string) =>
-      html`<text x="${x + barWidth / 2 - 2}" y="${atY}" text-anchor="middle" font-size="11" fill="currentColor"${tone}>${shown}</text>`;
+    const percent = bar.count === 0 ? 0 : Math.max(Math.round((bar.count / highest) * 100), 3);
     const within =
       index === 0
         ? 'past due'
         : Number.isFinite(bar.untilMs)
           ? lengthOf(bar.untilMs - nowMs)
           : 'later';
-    return html`<rect x="${x}" y="${y}" width="${barWidth - 4}" height="${tall}"${tone}/>${bar.count > 0 && text(y - 2, shortCount(bar))}${text(tallest + 2 * labelHeight, within)}`;
+    return html`<li${index === 0 && bar.count > 0 && html` class="bad"`}><b>${bar.count > 0 && shortCount(bar)}</b><svg aria-hidden="true"><rect y="${100 - percent}%" width="100%" height="${percent}%"/></svg>${within}</li>`;
   });
   const sum = {
     count: bars.reduce((total, bar) => total + bar.count, 0),
@@ -148,7 +143,7 @@ function timeLine({
   };
   return html`
 <div id="times" class="panel"><span class="hint">${count(sum)} delayed, by time until due</span>
-<svg class="bars" viewBox="0 0 ${bars.length * barWidth} ${tallest + 2 * labelHeight + 4}" role="img" aria-label="${count(sum)} by due time">${drawn}</svg></div>`;
+<ol class="columns" aria-label="${count(sum)} by due time">${drawn}</ol></div>`;
 }
 
 const showTimes: Action = async (view) => ({
@@ -195,8 +190,9 @@ function changes(view: View, found: DiagnosedDelay): Html {
     before: html`${named(key || id)} is due at ${instant(dueAtMs)}.`,
     after: recurrence ? 'It is never published again.' : 'It is never published.',
   };
-  const rescheduling = html`<form method="post" class="line">${hiddenFields({ action: 'delay.reschedule', form: view.system.randomId(), id, generation })}
-<label>New due time <input name="at" placeholder="2h, 30d or 2026-01-31T09:30Z" size="30" required></label><button>Reschedule</button></form>`;
+  const typed = view.typed('delay.reschedule');
+  const rescheduling = html`<form method="post" class="line">${hiddenFields({ action: 'delay.reschedule', form: view.system.randomId(), id, generation, typed: 'yes' })}
+<label>New due time ${dueInput('at', 'New due time', typed?.typed && typed.at)}</label><button>Reschedule</button></form>`;
   return html`${view.may('delay.reschedule') && rescheduling}<div class="buttons">${askedButton(view, cancelling, 'beside')}</div>`;
 }
 

@@ -1,7 +1,8 @@
 import type { FaultKind, FaultRule } from '../../emulator/core/faults.ts';
-import { textOf } from '../../shared/core/errors.ts';
+import { durationMsOf } from '../../operator/typed-time.ts';
+import { malformed, textOf } from '../../shared/core/errors.ts';
 import { type Html, html } from '../view/html.ts';
-import { button, facts, grouped, table } from '../view/parts.ts';
+import { button, exactLengthOf, facts, grouped, table } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
@@ -22,7 +23,13 @@ ${
 <div class="buttons">${button(view, { action: 'emulator.faultless', label: 'Remove all rules', fields: {} }, 'quiet')}</div>`
 }
 </div>
-${view.may('emulator.fault') && formFor(counts.map(([kind]) => kind))}`;
+${
+  view.may('emulator.fault') &&
+  formFor(
+    counts.map(([kind]) => kind),
+    view.typed('emulator.fault'),
+  )
+}`;
 }
 
 const cellsOf = ({ kind, rpc, resource, probability = 1, times, delayMs }: FaultRule) => [
@@ -30,34 +37,37 @@ const cellsOf = ({ kind, rpc, resource, probability = 1, times, delayMs }: Fault
   [rpc, resource].filter((text) => text !== undefined).join(' ') || 'everything',
   `${probability * 100} %`,
   times === undefined ? 'unlimited' : grouped(times),
-  delayMs !== undefined && `${grouped(delayMs)} ms`,
+  delayMs !== undefined && exactLengthOf(delayMs),
 ];
 
-const formFor = (kinds: readonly string[]) => html`
-<details id="fault" class="ask"><summary>Add a fault rule …</summary>
+const formFor = (kinds: readonly string[], typed: ReturnType<View['typed']>) => html`
+<details id="fault" class="ask"${typed && html` open`}><summary>Add a fault rule …</summary>
 <form method="post">
 <input type="hidden" name="action" value="emulator.fault">
 ${facts([
   [
     'Fault',
-    html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option>${kind}</option>`)}</select>`,
+    html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option${kind === typed?.kind && html` selected`}>${kind}</option>`)}</select>`,
   ],
   [
     'Resource',
-    html`<input name="resource" aria-label="Resource" placeholder="part of a name; empty: any">`,
+    html`<input name="resource" aria-label="Resource" value="${typed?.resource}" placeholder="part of a name; empty: any">`,
   ],
-  ['RPC', html`<input name="rpc" aria-label="RPC" placeholder="Publisher.Publish; empty: any">`],
+  [
+    'RPC',
+    html`<input name="rpc" aria-label="RPC" value="${typed?.rpc}" placeholder="Publisher.Publish; empty: any">`,
+  ],
   [
     'Probability',
-    html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="100"> %`,
+    html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="${typed?.percent ?? 100}"> %`,
   ],
   [
     'Times',
-    html`<input name="times" aria-label="Times" type="number" min="1" value="1" placeholder="unlimited">`,
+    html`<input name="times" aria-label="Times" type="number" min="1" value="${typed?.times ?? 1}" placeholder="unlimited">`,
   ],
   [
     'Delay',
-    html`<input name="delayMs" aria-label="Delay" type="number" min="1"> ms, for delay, reorder and slow-call`,
+    html`<input name="delay" aria-label="Delay" value="${typed?.delay}" placeholder="250ms or 5s"> for delay, reorder and slow-call`,
   ],
 ])}
 <button class="main">Add rule</button>
@@ -67,13 +77,19 @@ export const addFault: Action = async (view, form) => {
   const { faults } = emulatorOf(view);
   const text = (name: string) => form.get(name)?.trim() || undefined;
   const number = (name: string) => (text(name) === undefined ? undefined : Number(text(name)));
+  const delay = text('delay');
+  const delayMs = delay === undefined ? undefined : Math.ceil(durationMsOf(delay));
+  if (Number.isNaN(delayMs))
+    throw malformed(
+      `the delay is "${delay}"; it must be a duration with its unit, such as 250ms or 5s`,
+    );
   const given = {
     kind: text('kind') as FaultKind,
     rpc: text('rpc'),
     resource: text('resource'),
     probability: (number('percent') ?? 100) / 100,
     times: number('times'),
-    delayMs: number('delayMs'),
+    delayMs,
   };
   const rule = Object.fromEntries(
     Object.entries(given).filter(([, value]) => value !== undefined),

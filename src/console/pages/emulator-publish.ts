@@ -1,8 +1,8 @@
-import { dueOfText } from '../../operator/typed-time.ts';
+import { dueNow, dueOfText } from '../../operator/typed-time.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
-import { facts, instant, linkTo } from '../view/parts.ts';
+import { dueInput, facts, instant, linkTo } from '../view/parts.ts';
 import type { ActionResult, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
@@ -11,23 +11,34 @@ import { oncePerForm } from './form-once.ts';
 /** @param topics the full names of the topics to offer */
 export function publishForm(view: View, topics: readonly string[]): Html | undefined {
   if (!view.may('emulator.publish') || topics.length === 0) return undefined;
+  const typed = view.typed('emulator.publish');
   const options = topics.map(
-    (topic) => html`<option value="${topic}">${shortName(topic, view)}</option>`,
+    (topic) =>
+      html`<option value="${topic}"${topic === typed?.topic && html` selected`}>${shortName(topic, view)}</option>`,
   );
   return html`
-<details id="publish" class="ask"><summary>Publish a message …</summary>
+<details id="publish" class="ask"${typed && html` open`}><summary>Publish a message …</summary>
 <form method="post">
 <input type="hidden" name="action" value="emulator.publish"><input type="hidden" name="form" value="${view.system.randomId()}">
 ${facts([
   ['Topic', html`<select name="topic" aria-label="Topic">${options}</select>`],
-  ['Body', html`<textarea name="body" aria-label="Body" rows="4" cols="60"></textarea>`],
+  [
+    'Body',
+    html`<textarea name="body" aria-label="Body" rows="4" cols="60">\n${typed?.body}</textarea>`,
+  ],
   [
     'Attributes',
-    html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, one per line"></textarea>`,
+    html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, one per line">${typed?.attributes}</textarea>`,
   ],
-  ['Ordering key', html`<input name="orderingKey" aria-label="Ordering key">`],
-  ['Key', html`<input name="key" aria-label="Key" placeholder="idempotency key">`],
-  ['Due', html`<input name="due" aria-label="Due" placeholder="now, or 90s, 2h, 30d">`],
+  [
+    'Ordering key',
+    html`<input name="orderingKey" aria-label="Ordering key" value="${typed?.orderingKey}">`,
+  ],
+  [
+    'Key',
+    html`<input name="key" aria-label="Key" value="${typed?.key}" placeholder="idempotency key">`,
+  ],
+  ['Due', dueInput('due', 'Due', typed?.due)],
 ])}
 <button class="main">Publish</button>
 </form></details>`;
@@ -57,7 +68,8 @@ async function published(view: View, form: URLSearchParams): Promise<ActionResul
     ...(text('orderingKey') && { orderingKey: text('orderingKey') }),
     ...(key && { key }),
   };
-  if (due === '') {
+  const at = dueOfText('the due time', due || 'now', text('zone') || 'UTC');
+  if (at === dueNow) {
     // A message without a key gets none of the toolkit's attributes, like a plain Pub/Sub publish.
     const message = key ? stamped(draft, view.system) : { ...draft, data: Buffer.from(draft.data) };
     const [messageId = ''] = await view.publisher.publish(topic, [message]);
@@ -65,10 +77,7 @@ async function published(view: View, form: URLSearchParams): Promise<ActionResul
     return { kind: 'done', text: html`Published as ${life}.`, about: { topic, messageId } };
   }
   await Promise.all(view.runtime.config.delays.queues.map(view.runtime.resources.queue));
-  const { dueAtMs } = await view.delays.schedule(
-    { ...draft, target: topic },
-    { id, at: dueOfText('the due time', due) },
-  );
+  const { dueAtMs } = await view.delays.schedule({ ...draft, target: topic }, { id, at });
   const entry = linkTo('delayed', { id }, 'delayed');
   return {
     kind: 'done',

@@ -10,6 +10,7 @@ import {
   linkTo,
   named,
   numberColumn,
+  pager,
   plural,
   type Row,
   shortCount,
@@ -21,7 +22,7 @@ import { problemTable } from '../view/problems.ts';
 import { diagnosisBadge, legend } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
 import { duplicates } from './duplicates.ts';
-import { letters } from './letters-parts.ts';
+import { letters, wholeNumberIn } from './letters-parts.ts';
 import { errorButton } from './message-actions.ts';
 import { remedies } from './remedies.ts';
 
@@ -29,10 +30,14 @@ const onlyNote = (consumer: string | undefined, list?: string) =>
   consumer !== undefined &&
   html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('once', { list }, 'Show all')}</p>`;
 
+/** These lists have no cursor, so `after` is the number of rows on the previous pages. */
+const skippedIn = (query: URLSearchParams): number =>
+  query.has('after') ? wholeNumberIn(query, 'after') : 0;
+
 const retrying: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
   const [answer, { hung, retrying: total, queued }] = await Promise.all([
-    view.read('retrying', consumer),
+    view.read('retrying', consumer, skippedIn(query)),
     view.read('badges'),
   ]);
   const groups = Map.groupBy(answer.rows, ({ failure }) =>
@@ -50,7 +55,7 @@ ${hung.count > 0 && html`<section class="why bad" id="hung"><p>${hung.isExact ? 
 ${answer.letters.count > 0 && html`<section class="why wait" id="retried-letters"><p>A retry was requested for ${linkTo('dead-letters', { state: 'retrying', consumer }, letters(answer.letters))} and has not finished.</p><span class="hint">If this count does not fall, check that the service is running.</span></section>`}
 ${queued && queued.count > 0 && html`<section class="why wait" id="queued"><p>Queued behind an earlier message of their ordering key${consumer !== undefined && ', at all consumers'}: ${shortCount(queued)}</p><span class="hint">They count as retrying, and are not listed. ${linkTo('message', {}, 'Find one by its key')} to see which message it waits for.</span></section>`}
 ${panels.length > 0 ? panels : answer.letters.count === 0 && empty('No message is being retried.')}
-${cutNote(answer, inAll)}
+${answer.next === undefined ? cutNote(answer, inAll) : html`${inAll && html`<p class="cut">${inAll}</p>`}${pager('once', query, answer.next)}`}
 <p class="hint">Messages that are no longer retried are among the ${linkTo('dead-letters', {}, 'dead letters')}, or ${linkTo('streams', { list: 'blocked' }, 'block their stream')}.</p>`;
 };
 
@@ -102,12 +107,12 @@ function rowOf(
 
 const running: Page = async (view, query) => {
   const consumer = query.get('consumer') || undefined;
-  const answer = await view.read('running', consumer);
+  const answer = await view.read('running', consumer, skippedIn(query));
   const cut = html`<p class="cut">Too many handlers are running to search them all, so this consumer may have more.</p>`;
   return html`
 ${onlyNote(consumer, 'running')}
 ${answer.rows.length > 0 ? html`${problemTable(answer.rows, answer.nowMs)}${legend(['running', 'hung'])}` : !answer.isMore && empty('No long-running handlers.')}
-${consumer === undefined ? cutNote(answer) : answer.isMore && cut}
+${pager('once', query, answer.next) ?? (consumer === undefined ? cutNote(answer) : answer.isMore && cut)}
 <p class="hint">A first attempt is listed once it has run for a third of its lease: 20 s by default.</p>`;
 };
 

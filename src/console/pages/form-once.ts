@@ -5,8 +5,8 @@ import type { Action, ActionResult } from '../view/view.ts';
 const mostKept = 1_000;
 
 /**
- * Wraps an action so that it runs once for each nonce in the form field `form`. A second click or a
- * reload gets the first outcome. A form without a nonce runs every time.
+ * Wraps an action so that it runs once for each nonce in the form field `form`. A second click
+ * gets the first outcome. A form without a nonce runs every time.
  */
 export function oncePerForm(act: Action): Action {
   const outcomes = new BoundedCache<string, Promise<ActionResult>>(mostKept);
@@ -22,7 +22,7 @@ export function oncePerForm(act: Action): Action {
       throw error;
     });
     // Nothing was changed, so the form may be sent again.
-    if (outcome.kind === 'refused') outcomes.delete(id);
+    if (outcome.kind === 'refused' || outcome.kind === 'question') outcomes.delete(id);
     return outcome;
   };
 }

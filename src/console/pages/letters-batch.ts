@@ -20,6 +20,7 @@ import {
   plural,
   table,
 } from '../view/parts.ts';
+import { pauseWarning } from '../view/pause.ts';
 import type { Action, ActionResult, View } from '../view/view.ts';
 import { createJobs, type Job, reloading } from './letters-jobs.ts';
 import {
@@ -142,7 +143,10 @@ export const actOnGroup =
           : 'The messages are deleted and never handled. This cannot be undone.';
       const retried = verb === 'retry' ? (causes ?? (await search.causes(batch))).rows : [];
       return question(form, {
-        warning: orderWarning(...ordersBySubscription(retried.map((one) => one.outOfOrder))),
+        warning: [
+          verb === 'retry' && (await pauseWarning(view, group.consumer)),
+          orderWarning(...ordersBySubscription(retried.map((one) => one.outOfOrder))),
+        ],
         title: `${verb === 'retry' ? 'Retry' : 'Discard'} ${letters(count)}?`,
         about: factsOfGroup(group),
         list: causes && causeTable(causes.rows, search.nowMs()),
@@ -229,6 +233,7 @@ ${heading(html`${labels[verb]}: ${sourceOf(group)}, ${group.reason}`, allGroups)
 ${(isRunning || retrying.count > 0) && reloading}
 <article id="batch" data-live>
 <div class="outcome ${kind}" role="status">${text}</div>
+${retrying.count > 0 && (await pauseWarning(view, group.consumer))}
 <section class="panel">
 <progress value="${finished}" max="${Math.max(finished + pending.count + retrying.count, 1)}" aria-label="Progress"></progress>
 <ul class="tiles">${tiles.map(([name, cell]) => html`<li>${name} ${cell}</li>`)}</ul>

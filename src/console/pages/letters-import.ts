@@ -9,7 +9,7 @@ import { grouped, named, plural } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 import { createJobs } from './letters-jobs.ts';
 import { path } from './letters-parts.ts';
-import { previewLabel } from './letters-preview.ts';
+import { decisionForm, previewLabel } from './letters-preview.ts';
 
 /** This file imports dead letters from a Pub/Sub dead-letter topic into the database. */
 
@@ -41,7 +41,9 @@ export function topicSection(
   given: string | undefined,
 ): Html {
   const known = checks.map(({ subscription }) => subscription);
-  const chosen = given ?? known[0] ?? '';
+  const chosen =
+    view.typed('letters.fetch', 'letters.import')?.subscription ?? given ?? known[0] ?? '';
+  const refused = view.typed('letters.try', 'letters.redrive');
   return html`
 <h2>On a topic</h2>
 <p class="hint">Pub/Sub's own dead-letter policy and functions without a database put dead letters only on a topic. An import moves them into the database. Fetching shows some, and returns them at once.</p>
@@ -50,7 +52,7 @@ export function topicSection(
 <datalist id="subscriptions">${known.map((name) => html`<option value="${name}"></option>`)}</datalist>
 <button name="action" value="letters.fetch">${previewLabel}</button>
 ${view.may('letters.import') && html`<button name="action" value="letters.import">Import from it</button>`}
-</form>`;
+</form>${refused && decisionForm(view, refused)}`;
 }
 
 const jobs = createJobs<ImportResult>();

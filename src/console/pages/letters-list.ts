@@ -75,6 +75,12 @@ export async function listPage(view: View, query: URLSearchParams): Promise<Html
   );
   const filter: DeadLetterQuery = { state, ...Object.fromEntries(given) };
   const list = await view.read('deadLetters', filter, query.get('after') ?? undefined);
+  // A pasted key often has white space around it, but a key may also really have some.
+  if (list.rows.length === 0 && filter.key?.trim() && filter.key !== filter.key.trim())
+    return listPage(
+      view,
+      new URLSearchParams({ ...Object.fromEntries(query), key: filter.key.trim() }),
+    );
   const about = given.map(([name, value]) =>
     name === 'batch' ? ' of this "Retry all"' : html` with ${name} ${named(value)}`,
   );

@@ -10,7 +10,7 @@ import {
 } from '../../shared/failures/dead-letters/decide-order.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
-import { hiddenFields } from '../view/fields.ts';
+import { type Fields, hiddenFields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
 import { orderWarning } from '../view/order.ts';
 import { button, distance, keyLink, named, numberColumn, plural, table } from '../view/parts.ts';
@@ -95,6 +95,22 @@ ${[...groups.values()].sort((a, b) => b.length - a.length).map((group) => groupO
   return { kind: 'done', isPage: true, text, about: { subscription, letters: found.length } };
 };
 
+/**
+ * The form that sends fetched dead letters again. Conflicts name their own consumer, so their form
+ * has no field `consumer`, and can also discard them.
+ */
+export const decisionForm = (
+  view: View,
+  { subscription, ids, topic, consumer }: Fields,
+): Html | false =>
+  view.may('letters.redrive') &&
+  html`
+<form method="post" class="line">${hiddenFields({ action: 'letters.try', subscription, ids })}
+<label>Other topic <input name="topic" value="${topic}"></label>
+${consumer !== undefined && html`<label>Reset the attempts of consumer <input name="consumer" value="${consumer}"></label>`}
+<button class="main" name="as" value="accept-new">Send again …</button>${consumer === undefined && html`<button class="quiet" name="as" value="keep-old">Discard …</button>`}
+</form>`;
+
 /** Renders dead letters that share a reason, source and consumer, so that one decision fits all. */
 function groupOf(
   view: View,
@@ -113,15 +129,10 @@ function groupOf(
     evidence ? '' : detail,
   ]);
   const ids = letters.map(({ deadLetter }) => deadLetter.messageId).join(' ');
-  const decision = html`
-<form method="post" class="line">${hiddenFields({ action: 'letters.try', subscription, ids })}
-<label>Other topic <input name="topic"></label>
-${!evidence && html`<label>Reset the attempts of consumer <input name="consumer" value="${view.settings.CONSUMER}"></label>`}
-<button class="main" name="as" value="accept-new">Send again …</button>${evidence && html`<button class="quiet" name="as" value="keep-old">Discard …</button>`}
-</form>`;
+  const consumer = evidence ? undefined : (view.settings.CONSUMER ?? '');
   return html`
 <h2>${source === '' ? 'Unknown source' : named(shortName(source))} ${reasonBadge(reason)} <small>${plural(letters.length, 'letter')}. ${reasonSentence(reason)}</small></h2>
-${view.may('letters.redrive') && decision}
+${decisionForm(view, { subscription, ids, consumer })}
 ${table(['Message id', 'Key', 'First published', numberColumn('Attempts'), 'Detail'], rows)}`;
 }
 
@@ -172,7 +183,14 @@ export const redriveLetters =
     const confirmation = {
       action: 'letters.redrive',
       label: as === 'accept-new' ? 'Send them again' : 'Drop them',
-      fields: { form: system.randomId(), as, subscription, topic, consumer, ids: ids.join(' ') },
+      fields: {
+        form: system.randomId(),
+        as,
+        subscription,
+        topic,
+        consumer: form.has('consumer') ? consumer : undefined,
+        ids: ids.join(' '),
+      },
     };
     const done = counts.accepted + counts.kept + (counts.dropped ?? 0);
     const missing = ids.length - outcomes.length;

@@ -1,9 +1,10 @@
 import { attempted, type Failure, malformed } from '../../shared/core/errors.ts';
 import { isNestedDeeper, withBigints } from '../../shared/core/json.ts';
+import { attribute } from '../../shared/core/message.ts';
 import { failureDetails } from '../view/failure.ts';
 import type { Fields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
-import { form as formOf } from '../view/parts.ts';
+import { form as formOf, named } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 
 /**
@@ -50,9 +51,10 @@ const showBody: Action = async (view, form) => {
       about,
     };
   const attributes = Object.entries(body.attributes ?? {});
+  const key = body.attributes?.[attribute.key];
   return {
     kind: 'done',
-    text: html`<b>Body</b><pre>${readable(body.data)}</pre>${attributes.length > 0 && html`<b>Attributes</b><pre>${attributes.map(([key, value]) => `${key}: ${value}\n`)}</pre>`}`,
+    text: html`${key && html`<p>Message ${named(key)}</p>`}<b>Body</b><pre>${readable(body.data)}</pre>${attributes.length > 0 && html`<b>Attributes</b><pre>${attributes.map(([name, value]) => `${name}: ${value}\n`)}</pre>`}`,
     about,
   };
 };
@@ -88,7 +90,12 @@ const showError: Action = async (view, form) => {
         );
   const failure = found.map(({ diagnosis }) => diagnosis.failure).find(hasDetails);
   if (!failure) return { kind: 'nothing', text: 'The error is no longer stored.', about };
-  return { kind: 'done', text: failureDetails(view.redactError(failure)), about };
+  const subject = html`<p>${key === undefined ? 'Stream' : 'Message'} ${named(key ?? stream ?? '')}, consumer ${named(consumer ?? '')}</p>`;
+  return {
+    kind: 'done',
+    text: html`${subject}${failureDetails(view.redactError(failure))}`,
+    about,
+  };
 };
 
 const retryNow: Action = async ({ operator }, form) => {

@@ -25,7 +25,7 @@ import { type Panel, panelsOf } from '../reads/decide-problems.ts';
 import { printedCommand } from '../view/command.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
-import { count, distance, linkTo, named, plural, shortCount } from '../view/parts.ts';
+import { count, distance, linkTo, named, plural, prose, shortCount } from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
@@ -154,7 +154,7 @@ function findingOf(
   const cut = `Showing the first ${shown}${total ? '' : '; there may be more'}`;
   const { path, ...query } = lists[cause] ?? { path: 'streams' };
   const advice = [...new Set(problems.map(({ diagnosis }) => diagnosis.advice))];
-  const panel = html`${cards.length === 0 && advice.length === 1 && html`<span class="hint">${advice}</span>`}
+  const panel = html`${cards.length === 0 && advice.length === 1 && html`<span class="hint">${advice.map(prose)}</span>`}
 ${cards}${others.length > 0 && problemTable(others, nowMs)}${isCut && html`<p class="cut">${cut}. ${linkTo(path, query, 'Open the full list')}</p>`}`;
   const tone = problems[0] ? toneOf(problems[0].diagnosis) : 'bad';
   return {
@@ -192,7 +192,7 @@ function pausedSubscriptions({ pauses }: Standing): Finding | undefined {
   if (pauses.length === 0) return undefined;
   const items = pauses.map(
     ({ subscription, summary, advice }) =>
-      html`<li>${named(subscription)}: ${summary}. <span class="hint">${advice.join(' ')}</span></li>`,
+      html`<li>${named(subscription)}: ${prose(summary)}. <span class="hint">${prose(advice.join(' '))}</span></li>`,
   );
   return {
     id: 'pauses',
@@ -208,7 +208,7 @@ function replayedSubscriptions(standing: Standing): Finding | undefined {
   if (replays.length === 0) return undefined;
   const items = replays.map(
     ({ subscription, state, summary, advice }) =>
-      html`<li>${named(subscription)}: ${summary}. <span class="hint">${advice.join(' ')}</span>${state === 'running' && html`<br><code>pubsub-toolkit ${cancelReplayWords(subscription)}</code>`}</li>`,
+      html`<li>${named(subscription)}: ${prose(summary)}. <span class="hint">${prose(advice.join(' '))}</span>${state === 'running' && html`<br><code>pubsub-toolkit ${cancelReplayWords(subscription)}</code>`}</li>`,
   );
   return {
     id: 'replays',

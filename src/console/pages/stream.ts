@@ -174,7 +174,7 @@ function replay(view: View, answer: StreamReport): Html | undefined {
   const before = `The stream has passed the messages up to sequence number ${at.last}, so they are acked without running if they are redelivered.`;
   const after =
     'From the sequence number below on, they run again despite deduplication. Then seek the subscription to a time before them.';
-  const input = html`<label>From <input type="number" name="number" value="${at.last}" min="${at.start}" max="${at.last}" required></label> `;
+  const input = html`<label>From <input type="number" name="number" value="${view.typed(deed.action)?.number ?? at.last}" min="${at.start}" max="${at.last}" required></label> `;
   return askedButton(view, { ...deed, id: 'replay', before, after, input }, 'quiet');
 }
 

@@ -105,6 +105,12 @@ async function all(
     query.get('after') ?? undefined,
     of,
   );
+  if (rows.length === 0 && prefix !== prefix.trim())
+    return all(
+      view,
+      new URLSearchParams({ ...Object.fromEntries(query), prefix: prefix.trim() }),
+      consumers,
+    );
   const options = consumers.map(
     (name) => html`<option value="${name}"${name === consumer && html` selected`}>${name}</option>`,
   );

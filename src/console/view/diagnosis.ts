@@ -3,7 +3,7 @@ import type { Cause, Diagnosis } from '../../shared/core/diagnosis.ts';
 import { failureLine, hiddenTextHint } from './failure.ts';
 import { type Html, html, type Shown } from './html.ts';
 import { replayCommands } from './order.ts';
-import { distance, facts } from './parts.ts';
+import { distance, facts, prose } from './parts.ts';
 import { diagnosisBadge } from './states.ts';
 
 /** The CSS class that colours a diagnosis panel (`.why`). */
@@ -50,8 +50,8 @@ export function diagnosisOf(
     [dueLabels[cause] ?? 'Due', dueAtMs === undefined ? undefined : distance(dueAtMs, nowMs)],
     ...more,
   ] as const;
-  return html`<p>${diagnosisBadge(diagnosis)} ${summary}</p>
-${advice !== '' && html`<span class="hint">${advice}</span>`}${replayCommands(diagnosis.outOfOrder)}${[diagnosis, behind].some((one) => one && lacksTextIn(one)) && hiddenTextHint}${notCheckedHints(notChecked)}
+  return html`<p>${diagnosisBadge(diagnosis)} ${prose(summary)}</p>
+${advice !== '' && html`<span class="hint">${prose(advice)}</span>`}${replayCommands(diagnosis.outOfOrder)}${[diagnosis, behind].some((one) => one && lacksTextIn(one)) && hiddenTextHint}${notCheckedHints(notChecked)}
 ${rows.some(([, value]) => value !== undefined) && facts(rows)}`;
 }
 

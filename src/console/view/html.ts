@@ -46,6 +46,17 @@ function markupOf(value: Shown): string {
   return String(value).replace(/[&<>"']/g, (character) => entities[character] ?? '');
 }
 
+/** The text of markup, with a space after each block. */
+export const plainText = (shown: Shown): string =>
+  markupOf(shown)
+    .replace(/<\/(?:div|h1|p|t[dh])>|<p\b[^>]*>/g, ' ')
+    .replace(/<[^>]*>/g, '')
+    .replace(
+      /&[#\w]+;/g,
+      (entity) => Object.keys(entities).find((one) => entities[one] === entity) ?? entity,
+    )
+    .trim();
+
 /**
  * A template tag that builds markup and escapes the interpolated text.
  *

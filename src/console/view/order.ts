@@ -1,6 +1,7 @@
 import { orderAdviceOf, replayCommandsOf } from '../../operator/diagnosis/describe-order.ts';
 import type { OutOfOrder } from '../../shared/core/diagnosis.ts';
 import { type Html, html } from './html.ts';
+import { prose } from './parts.ts';
 
 type Orders = readonly (OutOfOrder | undefined)[];
 
@@ -11,5 +12,5 @@ export const replayCommands = (...orders: Orders): Html[] =>
 /** Warns that a retry changes the message order, and shows the commands that preserve the order. */
 export const orderWarning = (...orders: Orders): Html[] =>
   orderAdviceOf(...orders).map(
-    (text) => html`<div class="hint">${text}${replayCommands(...orders)}</div>`,
+    (text) => html`<div class="hint">${prose(text)}${replayCommands(...orders)}</div>`,
   );

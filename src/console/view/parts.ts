@@ -20,6 +20,21 @@ export function instant(atMs: number): Html {
   return html`<time datetime="${iso}" title="${text}">${text}</time>`;
 }
 
+/** A time in a sentence. One after a flag, as in `--from TIME`, is part of a command. */
+const timeInSentence =
+  /(?<= (?:after|at|before|by|from|is|since|until) )(\d{4}-\d\d-\d\dT[\d:]{8}Z)(?=[.,;]?(?: |$))/;
+
+/** Renders sentences that the CLI prints too, with their times in the zone of the page. */
+export const prose = (text: string): Html =>
+  html`${text.split(timeInSentence).map((part, index) => (index % 2 === 0 ? part : instant(Date.parse(part))))}`;
+
+/**
+ * A field for a duration or a time. `script.js` names the page's zone beside it, and posts that
+ * zone as the field `zone`.
+ */
+export const dueInput = (name: string, label: string, value: string | undefined): Html =>
+  html`<input name="${name}" aria-label="${label}" value="${value}" placeholder="now, 2h, 30d or YYYY-MM-DD 09:30" size="32"> <small data-zone>UTC</small>`;
+
 /** Units of time, the largest first. */
 const units = [
   ['d', 86_400_000],
@@ -36,6 +51,12 @@ export function lengthOf(ms: number): string {
   const whole = exact < 1_000 ? exact : Math.round(exact / 1_000) * 1_000;
   const [unit, unitMs] = units.find(([, least]) => whole >= least) ?? ['ms', 1];
   return `${Math.floor(whole / unitMs)} ${unit}`;
+}
+
+/** Formats a duration without rounding, such as `90 min`. */
+export function exactLengthOf(ms: number): string {
+  const [unit, unitMs] = units.find(([, size]) => ms % size === 0) ?? ['ms', 1];
+  return `${ms / unitMs} ${unit}`;
 }
 
 /**
@@ -103,13 +124,13 @@ export type AskedDeed = Deed & {
  * after. In a table row, use `confirmButton`.
  */
 export function askedButton(
-  view: Pick<View, 'may'>,
+  view: Pick<View, 'may' | 'typed'>,
   { id, before, after, input, ...deed }: AskedDeed,
   kind = 'main',
 ): Html | undefined {
   if (!view.may(deed.action)) return undefined;
   return html`
-<details class="ask" id="${id}"><summary class="${kind}">${deed.label} …</summary>
+<details class="ask" id="${id}"${input && view.typed(deed.action) && html` open`}><summary class="${kind}">${deed.label} …</summary>
 ${facts([
   ['Now', before],
   ['After', after],

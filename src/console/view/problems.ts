@@ -8,6 +8,7 @@ import {
   keyLink,
   linkTo,
   named,
+  prose,
   type Row,
   streamLink,
   table,
@@ -51,7 +52,7 @@ function rowOf({ consumer, stream, key, topic, queue, diagnosis }: Problem, nowM
         ? keyLink(key)
         : linkTo('delayed', {}, shortName(queue ?? '')),
     consumer !== undefined ? named(consumer) : topic !== undefined && topicName(topic),
-    html`${summary}${failure && html`<br>${failureLine(failure)}`}`,
+    html`${prose(summary)}${failure && html`<br>${failureLine(failure)}`}`,
     sinceMs !== undefined && distance(sinceMs, nowMs),
   ];
   return { id: JSON.stringify([consumer, stream, key, queue, diagnosis.delay?.id]), cells };

@@ -75,6 +75,8 @@ export type View = Connection & {
    * them in the same form as a handler's result.
    */
   redactError(failure: ErrorDetails): ErrorDetails;
+  /** The fields of the form that was just refused, if it had one of these actions. */
+  typed(...actions: readonly string[]): Readonly<Record<string, string>> | undefined;
   /** Whether the viewer may run an action. Pages omit the buttons of forbidden actions. */
   may(action: string): boolean;
 };
@@ -89,7 +91,7 @@ export type Cost = {
 export type Page = (view: View, query: URLSearchParams) => Promise<Html>;
 
 /**
- * The result of an action. It is shown below the page's heading, and logged with the user's name.
+ * The result of an action. It is shown once, below the page's heading, and logged with the user's name.
  */
 export type ActionResult = {
   /**
@@ -101,7 +103,7 @@ export type ActionResult = {
   readonly text: string | Html;
   /** Set if `text` is a whole page with its own heading, which replaces the requested page. */
   readonly isPage?: true;
-  /** Redirects the browser to this page, so that a reload does not post the form again. */
+  /** The page that shows the action's progress. Without it, the form's own page shows `text`. */
   readonly location?: string;
   /** Fields for the log: ids, numbers and states, but never a payload or a user's attribute. */
   readonly about?: Readonly<Record<string, unknown>>;

@@ -91,11 +91,11 @@ export interface Reports {
     options?: MessageOptions,
   ): Promise<MessageReport & StoppedWorkers>;
   /** The first messages that wait for another attempt, each with its diagnosis. */
-  retrying(consumer?: string): Read<LimitedRows<Retrying> & { readonly letters: Count }>;
+  retrying(consumer?: string, skipped?: number): Read<Page<Retrying> & { readonly letters: Count }>;
   /** More of those messages, without diagnoses. */
   retryingRows(limit: number): Read<LimitedRows<RetryingRow>>;
   /** The long runs, and those whose process has died. */
-  running(consumer?: string): Read<LimitedRows<Problem>>;
+  running(consumer?: string, skipped?: number): Read<Page<Problem>>;
   /** The duplicates of the last 24 hours. */
   duplicates(): Read<LimitedRows<DuplicatesHour>>;
 
@@ -188,9 +188,9 @@ export async function openReports(
     consumers: () => readConsumers(sources),
     message: async (...call) =>
       withStoppedWorkers(runtime.config, registered, await readMessage(sources, ...call)),
-    retrying: (consumer) => readRetrying(sources, consumer),
+    retrying: (...call) => readRetrying(sources, ...call),
     retryingRows: (limit) => listRetrying(sources, limit),
-    running: (consumer) => readRunning(sources, consumer),
+    running: (...call) => readRunning(sources, ...call),
     duplicates: () => readDuplicates(sources),
     stream: (...call) => readStream(sources, ...call),
     streams: (...call) => readStreams(sources, ...call),

@@ -1,9 +1,4 @@
-import type {
-  ConsumerStream,
-  Count,
-  LimitedRows,
-  RetryingRow,
-} from '../../shared/backends/store/inspection.ts';
+import type { ConsumerStream, Count, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { diagnose } from '../diagnosis/decide.ts';
@@ -12,7 +7,7 @@ import { readOverdueRetries } from '../diagnosis/read-overdue.ts';
 import type { ConsumerPosition } from '../diagnosis/read-stream.ts';
 import { readStreamRetries } from '../diagnosis/read-stream-retries.ts';
 import { beginReading, type Reading } from '../diagnosis/reading.ts';
-import { maxCounted, type ReadResult, type Sources } from '../diagnosis/sources.ts';
+import { maxCounted, type Page, type Sources } from '../diagnosis/sources.ts';
 import { streamProblemOf } from './streams.ts';
 
 type Run = Pick<RetryingRow, 'consumer' | 'key' | 'stream'>;
@@ -27,24 +22,32 @@ const [mostRetrying, mostRunning] = [40, 20];
  */
 const mostSearched = 100;
 
+/** A page reads the rows of all pages before it again, so the pages end after this many rows. */
+const mostSkipped = 2_000;
+
+const nextOf = (skipped: number, isMore: boolean): string | undefined =>
+  isMore && skipped <= mostSkipped ? String(skipped) : undefined;
+
 const idOf = ({ consumer, key }: Omit<Run, 'stream'>): string => dedupIdOf({ consumer, key });
 
 /**
  * The messages that failed, or asked for a wait, and will run again. Dead letters whose retry was
- * requested are only counted, in `letters`.
+ * requested are only counted, in `letters`. Overdue retries are on the first page.
  * @throws STORE_UNAVAILABLE
  */
 export async function readRetrying(
   sources: Sources,
   consumer?: string,
-): Promise<ReadResult & LimitedRows<Retrying> & { readonly letters: Count }> {
+  after = 0,
+): Promise<Page<Retrying> & { readonly letters: Count }> {
   const reading = beginReading(sources);
   const { queries } = reading;
+  const skipped = Math.min(after, mostSkipped);
   // A stored record may lack the indexed field, and is then only in the list of all consumers.
-  const all = await queries.retryingRuns(mostRetrying);
+  const all = await queries.retryingRuns(skipped + mostRetrying);
   const listed =
     consumer !== undefined && all.isMore
-      ? await queries.retryingRunsOf(consumer, mostRetrying)
+      ? await queries.retryingRunsOf(consumer, skipped + mostRetrying)
       : all;
   const own = [...listed.rows, ...all.rows].filter(
     (row) => consumer === undefined || row.consumer === consumer,
@@ -52,7 +55,10 @@ export async function readRetrying(
   const overdue = await readOverdueRetries(reading, mostRetrying / 2, consumer);
   const distinct = new Map(own.map((row) => [idOf(row), row]));
   for (const row of overdue.rows) distinct.delete(idOf(row));
-  const shown = [...distinct.values()].slice(0, mostRetrying - overdue.rows.length);
+  const first = skipped === 0 ? overdue.rows : [];
+  const end = skipped + mostRetrying - first.length;
+  const shown = [...distinct.values()].slice(skipped, end);
+  const hasNext = listed.isMore || distinct.size > end;
   const problems = await diagnosed(reading, shown);
   const rows = shown.flatMap(({ consumer, key, attempts, failure }, index) => {
     const problem = problems[index];
@@ -63,9 +69,10 @@ export async function readRetrying(
     maxCounted,
   );
   return {
-    rows: [...overdue.rows, ...rows],
+    rows: [...first, ...rows],
     letters,
-    isMore: overdue.isMore || listed.isMore || distinct.size > shown.length,
+    isMore: overdue.isMore || hasNext,
+    next: nextOf(skipped + shown.length, hasNext && shown.length > 0),
     ...reading.summary(),
   };
 }
@@ -77,13 +84,16 @@ export async function readRetrying(
 export async function readRunning(
   sources: Sources,
   only?: string,
-): Promise<ReadResult & LimitedRows<Problem>> {
+  after = 0,
+): Promise<Page<Problem>> {
   const reading = beginReading(sources);
-  const found = await reading.queries.longRuns(only === undefined ? mostRunning : mostSearched);
+  const skipped = Math.min(after, mostSkipped);
+  const end = skipped + mostRunning;
+  const found = await reading.queries.longRuns(only === undefined ? end : skipped + mostSearched);
   const own = found.rows
     .map(({ record }) => record)
     .filter(({ consumer }) => only === undefined || consumer === only);
-  const [runs, isMore] = [own.slice(0, mostRunning), found.isMore || own.length > mostRunning];
+  const [runs, isMore] = [own.slice(skipped, end), found.isMore || own.length > end];
   // A stream has its own limit for a hung handler.
   const problems = await Promise.all(
     runs.map(async ({ consumer, key, stream }) =>
@@ -95,6 +105,7 @@ export async function readRunning(
   return {
     rows: problems.filter((problem) => problem !== undefined),
     isMore,
+    next: nextOf(end, isMore && runs.length === mostRunning),
     ...reading.summary(),
   };
 }

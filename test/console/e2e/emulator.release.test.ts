@@ -26,8 +26,8 @@ test('the timeline shows delayed messages, and each click advances to the next d
     await ptk.publish('calls', { key: text, text, delayMs });
 
   const page = await open(`${consoleUrl()}delayed`);
-  await page.getByRole('img', { name: '3' }).waitFor();
-  expect(await page.locator('#times text').filter({ hasText: /^1$/ }).count()).toBe(3);
+  await page.getByRole('list', { name: '3 by due time' }).waitFor();
+  expect(await page.locator('#times b').filter({ hasText: /^1$/ }).count()).toBe(3);
   for (const clicks of [1, 2, 3]) {
     await page.getByRole('button', { name: 'Go to the next one' }).click();
     await expect.poll(() => came).toHaveLength(clicks);

@@ -240,7 +240,7 @@ describe('the body of a message', () => {
     const { shownBy, telling, lines } = await parkedBodies();
     expect(telling()).toEqual([]);
     expect(await shownBy(3)).toBe('{\n  "card": "s3cret 5"\n}');
-    expect(telling()).toEqual(['POST']);
+    expect(telling()).toEqual(['GET']);
     expect(lines).toEqual([expect.objectContaining({ action: 'message.body', outcome: 'done' })]);
     expect(JSON.stringify(lines)).not.toContain('s3cret');
   });

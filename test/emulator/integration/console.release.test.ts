@@ -91,7 +91,7 @@ describe('the console on an emulator', () => {
     const { got, until, pages } = await shop();
     expect(await pages.press('emulator', 'Publish', { body: 'later', due: 'soon' })).toMatchObject({
       kind: 'refused',
-      text: expect.stringMatching(/^at is "soon"/),
+      text: expect.stringMatching(/^the due time is "soon"/),
     });
     expect(await pages.press('emulator', 'Publish', { body: 'later', due: '2h' })).toMatchObject({
       kind: 'done',

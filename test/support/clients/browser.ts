@@ -1,4 +1,10 @@
-import { type Browser, type BrowserContext, chromium, type Page } from 'playwright-core';
+import {
+  type Browser,
+  type BrowserContext,
+  type BrowserContextOptions,
+  chromium,
+  type Page,
+} from 'playwright-core';
 import { afterAll, beforeAll, beforeEach, inject, onTestFinished } from 'vitest';
 import { quietChromium } from '../servers/chromium.ts';
 import { hangMs } from '../time/until.ts';
@@ -25,8 +31,11 @@ export function useBrowser() {
     skip(!executablePath, 'need Chromium (install chromium, or set CHROMIUM)'),
   );
   afterAll(() => browser?.close());
-  return async function open(url: string): Promise<Page & { readonly faults: Faults }> {
-    const context: BrowserContext = await browser.newContext({ baseURL: url });
+  return async function open(
+    url: string,
+    options: BrowserContextOptions = {},
+  ): Promise<Page & { readonly faults: Faults }> {
+    const context: BrowserContext = await browser.newContext({ baseURL: url, ...options });
     context.setDefaultTimeout(hangMs);
     onTestFinished(() => context.close());
     const page = await context.newPage();
