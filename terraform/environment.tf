@@ -119,7 +119,7 @@ locals {
   # The variables that the CLI needs to find a function's state.
   commands_environment = {
     for name, environment in local.environment : name => {
-      for variable in ["GOOGLE_CLOUD_PROJECT", "STORE", "FIRESTORE_DATABASE", "COLLECTION_PREFIX", "DATABASE_SCHEMA", "CONSUMER", "DEDUP_KEY"] :
+      for variable in ["GOOGLE_CLOUD_PROJECT", "STORE", "FIRESTORE_DATABASE", "COLLECTION_PREFIX", "DATABASE_SCHEMA", "CONSUMER", "DEDUP_KEY", "DEDUP_MODE"] :
       variable => environment[variable] if lookup(environment, variable, "") != ""
     }
   }

@@ -3,7 +3,7 @@ import { createServer } from 'node:http';
 import { listenerOf } from '../console/console.ts';
 import type { Access } from '../console/guard.ts';
 import { identityProxy } from '../console/identity-proxy.ts';
-import { type DatabaseFlags, decideDatabase } from '../runtime/config/decide-database.ts';
+import { decideDatabase } from '../runtime/config/decide-database.ts';
 import { emulatorsIn } from '../runtime/config/emulation.ts';
 import { servicesWith, warnOfStoppedEmulator } from '../runtime/local/listening.ts';
 import { textOf } from '../shared/core/errors.ts';
@@ -13,7 +13,7 @@ import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { stderrLog } from './command-line/log.ts';
-import { type Where, whereIn } from './command-line/place.ts';
+import { whereIn } from './command-line/place.ts';
 
 type Values = Invocation<'console'>['flags'];
 
@@ -31,7 +31,8 @@ export async function runConsole(
     throw new UsageError(`--port is "${flags.port}"; it must be a number from 0 to 65535`);
   checkReach(flags);
   const databaseFlags = databaseFlagsOf(flags);
-  const { database } = decideDatabase(environment, databaseFlags);
+  const postgres = decideDatabase(environment, databaseFlags);
+  const database = postgres ? 'postgres' : 'firestore';
   const access = accessOf(flags, environment, database);
   const log = stderrLog('info');
   // Google's clients can reject outside any caller. The page reports its own failure, and the next
@@ -56,7 +57,7 @@ export async function runConsole(
   });
   const { clock } = system;
   void warnOfStoppedEmulator(emulatorsIn(environment), servicesWith(database), { clock, log });
-  dialog?.announce(await placeOf(environment, databaseFlags));
+  dialog?.announce(whereIn(environment, postgres));
   const address = server.address();
   const host = flags.host.includes(':') ? `[${flags.host}]` : flags.host;
   const url = `http://${host}:${typeof address === 'object' && address ? address.port : port}/`;
@@ -69,23 +70,6 @@ export async function runConsole(
     for (const signal of ['SIGTERM', 'SIGINT'] as const) process.once(signal, () => resolve());
   });
   server.closeAllConnections();
-}
-
-/**
- * The project and database to announce at the start. Errors are ignored, so that the console also
- * starts during an outage; its first page then reports failures and warnings.
- */
-async function placeOf(environment: Environment, flags: DatabaseFlags): Promise<Where> {
-  const choice = decideDatabase(environment, flags);
-  if (choice.database === 'firestore') return whereIn(environment, undefined);
-  const { choosePostgres, withRegisteredProject } = await import('../runtime/choose-database.ts');
-  const log = stderrLog('error');
-  try {
-    const postgres = await choosePostgres(environment, flags, log);
-    return whereIn(await withRegisteredProject(environment, postgres, log), postgres);
-  } catch {
-    return whereIn(environment, choice.address);
-  }
 }
 
 const loopback = ['127.0.0.1', 'localhost', '::1'];

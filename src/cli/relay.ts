@@ -4,6 +4,7 @@ import type { Environment } from '../shared/core/options.ts';
 import type { RelayPass } from '../shared/outbox/relay.ts';
 import type { Invocation } from './command-line/invocation.ts';
 import { commandConfig, withRuntime } from './command-line/with-runtime.ts';
+import { withStoredData } from './command-line/with-stored-data.ts';
 
 /**
  * Publishes the outbox entries that transactions and crashed publishers left, and releases the
@@ -20,7 +21,7 @@ export async function runRelay(
   printExactly: (line: string) => void,
 ): Promise<number> {
   const { once, json, 'allow-project': allowed } = call.flags;
-  const config = await commandConfig('relay', call, environment);
+  const config = commandConfig('relay', call, environment);
   const report = (pass: RelayPass) => print(json ? JSON.stringify({ relay: pass }) : lineOf(pass));
   const relay = async (runtime: OpenRuntime) => {
     const { pubsub, relayOnce, runBackground, projectGuard, log } = runtime;
@@ -46,7 +47,8 @@ export async function runRelay(
     await background.stop();
     return 0;
   };
-  return withRuntime(config, relay, 'wait');
+  // A continuous relay may start before the first service.
+  return once ? withStoredData(call, config, relay) : withRuntime(config, relay, 'wait');
 }
 
 const lineOf = ({ published, failed, dead, streams }: RelayPass): string =>

@@ -3,18 +3,17 @@ import { operatorOf } from '../operator/operator.ts';
 import type { Uncovered } from '../operator/restore/decide-seek.ts';
 import type { ResumedStreams } from '../operator/restore/restored.ts';
 import type { Seek } from '../operator/restore/seek-to-backup.ts';
-import { decideDatabase } from '../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { formatInstant } from '../shared/core/diagnosis.ts';
 import { pastTimestampOf } from '../shared/core/due.ts';
-import { errorCodeOf, invalid, textOf } from '../shared/core/errors.ts';
+import { errorCodeOf, textOf } from '../shared/core/errors.ts';
 import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
 import type { RegisteredSubscription } from '../shared/registry/registry.ts';
 import { fixLines } from './advice/printed-commands.ts';
-import { confirm, Declined, warn } from './command-line/dialog.ts';
+import { confirmMany, Declined } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -43,24 +42,15 @@ export async function runRestored(
   const seekMs =
     flags.seek === undefined || flags.seek === 'earliest' ? undefined : seekTimeOf(flags.seek);
   return withShell('restoredCommand', call, environment, async (runtime, shell) => {
-    if (!runtime.config.postgres) rejectFallback(environment);
-    const { names, restore } = operatorOf(runtime);
-    await names.refuseEmptyDatabase();
+    const { restore } = operatorOf(runtime);
     const registered = await restore.subscriptions();
     const subscriptions = [...registered.keys()];
     const plan = () => Promise.all([...registered].map((one) => restore.planSeek(one, seekMs)));
-    if (flags.seek !== undefined) {
-      if (subscriptions.length > 0 && !environment.GOOGLE_CLOUD_PROJECT)
-        checkInferredProject(
-          call,
-          runtime,
-          seekMs !== undefined || flags.yes || Boolean(call.dialog?.ask),
-        );
-      await confirm(call, async () => [
+    if (flags.seek !== undefined)
+      await confirmMany(call, async () => [
         `This would record a restore. Subscriptions that would deliver again from ${seekMs === undefined ? 'the earliest safe time' : formatInstant(seekMs)}: ${subscriptions.length}`,
         ...fixLines({ details: (await plan()).map(previewOf) }),
       ]);
-    }
     // Checking the seek time seeks the subscriptions and then seeks them back, so Ctrl-C must not
     // stop it halfway.
     if (seekMs !== undefined)
@@ -112,18 +102,6 @@ function seekTimeOf(text: string): number {
 }
 
 /**
- * Refuses the fallback to Firestore, which may be another service's database. Other commands fall
- * back with a warning.
- */
-function rejectFallback(environment: Environment): void {
-  const choice = decideDatabase(environment);
-  if (choice.database === 'postgres' || choice.warning)
-    throw invalid(
-      'DATABASE_URL is set but cannot be used, so no restore was recorded; fix the cause in the warning, or unset DATABASE_URL if Firestore was restored',
-    );
-}
-
-/**
  * Repairs the tasks of delayed messages. Unknown queues or an unreachable Cloud Tasks are reported
  * in the result, so that they do not hide what the other steps have done.
  */
@@ -143,21 +121,6 @@ async function repairDelays(runtime: OpenRuntime): Promise<Repair> {
       hasFailed: code !== 'INVALID_SETTINGS',
     };
   }
-}
-
-/**
- * Reports that the project was inferred from the stored data, as a warning if `mayContinue` and
- * otherwise as an error. A restored copy names the original's project, so a seek during a drill
- * would rewind the production subscriptions.
- */
-function checkInferredProject(
-  call: Invocation<'restored'>,
-  { config: { projectId }, log }: OpenRuntime,
-  mayContinue: boolean,
-): void {
-  const text = `the project ${projectId} was taken from the database, so --seek acts on the subscriptions of ${projectId} even if this database is a copy; pass --project to name the project`;
-  if (!mayContinue) throw invalid(`${text}. Nothing was changed`);
-  warn(call, log, text);
 }
 
 const keysElsewhere = ([name, { keys }]: [string, RegisteredSubscription]): Remaining[] =>

@@ -26,7 +26,7 @@ const reads = 1_000;
 
 /**
  * Prints each subscription with its counts, and then the problems.
- * @returns the exit code: 1 if there is a problem, 2 if the database holds no data of the toolkit
+ * @returns the exit code: 1 if there is a problem, 2 if the database does not know the consumer
  */
 export function runStatus(
   call: Invocation<'status'>,
@@ -64,7 +64,6 @@ export function runStatus(
     const { nowMs } = first;
     const totals = { ...first.totals, blocked: lengthOf(attention.blocked) };
     const place = whereOf(config);
-    await shell.warnIfUnused();
     if (flags.json)
       print(
         printable(
@@ -72,9 +71,11 @@ export function runStatus(
         ),
       );
     else {
-      const table = attention.isEmpty
-        ? []
-        : ['', ...tableLines(rows, attention.only ? undefined : totals, attention, nowMs), ''];
+      const table = [
+        '',
+        ...tableLines(rows, attention.only ? undefined : totals, attention, nowMs),
+        '',
+      ];
       for (const line of [
         placeLine(place),
         ...table,

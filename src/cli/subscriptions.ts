@@ -5,7 +5,7 @@ import { pastTimestampOf } from '../shared/core/due.ts';
 import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
 import type { Environment } from '../shared/core/options.ts';
-import { confirm } from './command-line/dialog.ts';
+import { confirmMany } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
 import type { Invocation } from './command-line/invocation.ts';
@@ -77,7 +77,7 @@ function actOf(call: Invocation<'subscriptions'>, name: string): Act {
       `Streams of ${name} ${tense} skip missing messages that were published before ${formatInstant(change.beforeMs)}. Streams that wait now: ${change.waiting}. Others skip theirs when their next message arrives.`;
     return async (commands) => {
       const isKnown = (await commands.consumersOf(name)).length > 0;
-      await confirm(call, async () => {
+      await confirmMany(call, async () => {
         const preview = await commands.skipLost(name, { beforeMs, dryRun: true });
         // Fix the cut-off now, so that the confirmation covers no message published during the
         // prompt.
@@ -130,7 +130,9 @@ const replay =
       return [change, text] as const;
     };
     if (call.flags['dry-run']) return preview();
-    await confirm(call, () => preview().then(([change, text]) => [...warningLines(change), text]));
+    await confirmMany(call, () =>
+      preview().then(([change, text]) => [...warningLines(change), text]),
+    );
     const onStored = (waitMs: number) =>
       call.dialog?.tell(
         `Waiting ${Math.round(waitMs / 1_000)} seconds until every worker knows of the replay. Ctrl-C cancels it.`,

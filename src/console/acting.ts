@@ -47,22 +47,6 @@ const needingWorker = [
 export const isAllowed = ({ access }: Caller, form: URLSearchParams): boolean =>
   looks.has(actionIn(form)) || mayAct(access, actionIn(form));
 
-/**
- * Whether the database knows the subscription or stream that the form names. Only actions that
- * would accept an unknown name are checked. The others change only a record that they have read.
- */
-async function hasSubject({ operator }: View, form: URLSearchParams): Promise<boolean> {
-  const field = (name: string) => form.get(name) ?? '';
-  if (['letters.import', 'letters.redrive'].includes(actionIn(form)))
-    return operator.deadLetterTopics.isKnown(field('subscription').trim() || undefined);
-  if (['fifo.skip', 'fifo.reset', 'fifo.replay'].includes(actionIn(form)))
-    return operator.names.knowsStream({ consumer: field('consumer'), stream: field('stream') });
-  return true;
-}
-
-const fallbackRefusal =
-  'Nothing was changed: the database at DATABASE_URL could not be reached, and Firestore does not know this name. Restart the console when Postgres is back, or set STORE=firestore.';
-
 /** Whether the viewer may run all actions, some of them or none. */
 export function permittedActions(view: Pick<View, 'may'>): 'all' | 'some' | 'none' {
   const { length } = [...actions.keys()].filter(view.may);
@@ -74,8 +58,6 @@ export async function acted(view: View, form: URLSearchParams): Promise<ActionRe
   const act = actions.get(actionIn(form)) ?? looks.get(actionIn(form));
   if (!act) return { kind: 'refused', text: 'Unknown action.' };
   try {
-    if (view.isFallback && !(await hasSubject(view, form)))
-      return { kind: 'refused', text: fallbackRefusal };
     const outcome = await act(view, form);
     if (outcome.kind !== 'done' || !needingWorker.includes(actionIn(form))) return outcome;
     const paused = await pauseWarning(view, outcome.about?.consumer);

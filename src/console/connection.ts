@@ -1,8 +1,12 @@
 import type { Emulator } from '../emulator/server.ts';
 import { type Operator, operatorOf } from '../operator/operator.ts';
-import { choosePostgres, withRegisteredProject } from '../runtime/choose-database.ts';
 import { configOf } from '../runtime/config/config.ts';
-import type { DatabaseFlags } from '../runtime/config/decide-database.ts';
+import {
+  type DatabaseFlags,
+  decideDatabase,
+  firestoreHintOf,
+  withHint,
+} from '../runtime/config/decide-database.ts';
 import { readEnvironment } from '../runtime/config/settings.ts';
 import { findProject, type OpenRuntime, openRuntime } from '../runtime/open.ts';
 import { checkCredentials } from '../shared/backends/google/credentials.ts';
@@ -31,30 +35,18 @@ export async function openConnection({
   log,
   emulator,
   database,
-  databaseFlags,
+  databaseFlags = {},
 }: ConnectionParts): Promise<Connection> {
   const environment = readEnvironment({ ...given, ...emulator?.env });
-  let isFallback = false;
-  const mayFallBack = async () => {
-    isFallback = true;
-    return true;
-  };
-  const postgres = database
-    ? undefined
-    : await choosePostgres(environment, databaseFlags, log, mayFallBack);
-  const inProject = {
-    ...environment,
-    GOOGLE_CLOUD_PROJECT: await findProject(
-      await withRegisteredProject(environment, postgres, log),
-    ),
-  };
+  const postgres = database ? undefined : decideDatabase(environment, databaseFlags);
+  const inProject = { ...environment, GOOGLE_CLOUD_PROJECT: await findProject(environment) };
   const config = configOf('console', inProject, { relay: false, database, postgres });
   const runtime = openRuntime(config, { log, emulator, database });
   // Close the clients after a failure, because the next request opens new ones.
-  return connectionOf(runtime, { environment, database, log, emulator }, isFallback).catch(
+  return connectionOf(runtime, { environment, database, log, emulator }).catch(
     async (error: unknown) => {
       await runtime.close().catch(() => {});
-      throw error;
+      throw postgres ? withHint(error, firestoreHintOf(environment, databaseFlags)) : error;
     },
   );
 }
@@ -62,7 +54,6 @@ export async function openConnection({
 async function connectionOf(
   runtime: OpenRuntime,
   { environment, database, log, emulator }: ConnectionParts,
-  isFallback: boolean,
 ): Promise<Connection> {
   const { config } = runtime;
   const { settings, projectId: project, isEmulated } = config;
@@ -82,7 +73,6 @@ async function connectionOf(
     : { database: FIRESTORE_DATABASE, prefix: COLLECTION_PREFIX, unit: 'document' as const };
   return {
     place: { kind: isEmulated ? 'emulator' : 'project', project, ...where },
-    isFallback,
     operator,
     delays: await delaysOf(operator),
     runtime,

@@ -27,7 +27,9 @@ export function emulatorConsole(emulator: Emulator, hosts: readonly string[]): R
     const project =
       projectIdIn(named) ?? (projects.includes(preferred) ? preferred : (projects[0] ?? preferred));
     const [database, known] = [databasesOf(emulator).get(project), consoles.get(project)];
-    const environment = { ...process.env, GOOGLE_CLOUD_PROJECT: project };
+    // A `connect` in this process has chosen the database, and DATABASE_URL may be for other data.
+    const chosen = databasesOf(emulator).has(project) && { DATABASE_URL: undefined };
+    const environment = { ...process.env, ...chosen, GOOGLE_CLOUD_PROJECT: project };
     const listener =
       known && known.database === database
         ? known.listener

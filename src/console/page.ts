@@ -72,7 +72,7 @@ export async function pageReply({ view, path, query, outcome, cost }: AskedPage)
 }
 
 /**
- * Whether the console has fallen back on Firestore because no database was configured, and no
+ * Whether the console reads Firestore only because no database was configured, and no
  * service uses that Firestore database.
  */
 async function isUnusedDefault(view: View): Promise<boolean> {

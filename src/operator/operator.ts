@@ -39,7 +39,6 @@ import {
   checkDeadLetterTopics,
   defaultDeadLetterSubscription,
   hasDeadLetterStore,
-  knowsDeadLetterTopic,
   type Peek,
   prepareImport,
   type RunImport,
@@ -57,7 +56,6 @@ import { openRemovals, type Removals } from './erase/run-erase.ts';
 import type { NameKind } from './names/decide-consumers.ts';
 import { findConsumer, findConsumers } from './names/find-consumer.ts';
 import {
-  knowsStream,
   type NameFilter,
   refuseEmptyDatabase,
   type UnknownName,
@@ -131,8 +129,6 @@ export interface Operator {
     selectedConsumers(): Promise<readonly string[]>;
     /** The only one of those consumers that has a stream. @throws INVALID_SETTINGS */
     consumerOfStream(stream: string): Promise<string>;
-    /** Whether a consumer has a position or a parked message in a stream. */
-    knowsStream(place: ConsumerStream): Promise<boolean>;
     /** The subscription or consumer that the database does not know, if there is one. */
     unknown(names: NameFilter): Promise<UnknownName | undefined>;
     /** The same for a stream. */
@@ -240,8 +236,6 @@ export interface Operator {
     check(peek?: Peek, registry?: Registry): Promise<readonly TopicCheck[]>;
     /** The subscription of a command that names none. @throws INVALID_SETTINGS */
     defaultSubscription(): Promise<string>;
-    /** Whether a subscription reads the dead-letter topic of a registered service. */
-    isKnown(subscription: string | undefined): Promise<boolean>;
     /** A subscription's settings. @throws INVALID_SETTINGS if reading would harm its messages */
     checkReadable(subscription: string, force?: boolean): Promise<SubscriptionSetup | undefined>;
     /** Whether there is a database that may hold imported dead letters. */
@@ -320,7 +314,6 @@ export function operatorOf(runtime: OperatorParts): Operator {
       target: (name, kind) => findTarget(runtime, running, name, kind),
       selectedConsumers: () => findConsumers(runtime),
       consumerOfStream: (stream) => findConsumer(runtime, stream),
-      knowsStream: (place) => knowsStream(runtime, place),
       unknown: (names) => unknownInFilter(runtime, names),
       unknownStream: (stream) => unknownStream(runtime, stream),
       unknownDelay: (id) => unknownDelay(runtime, id),
@@ -377,7 +370,6 @@ export function operatorOf(runtime: OperatorParts): Operator {
     deadLetterTopics: {
       check: (...call) => checkDeadLetterTopics(runtime, ...call),
       defaultSubscription: () => defaultDeadLetterSubscription(runtime),
-      isKnown: (subscription) => knowsDeadLetterTopic(runtime, subscription),
       checkReadable: (...call) => readableSubscription(runtime, ...call),
       hasStore: () => hasDeadLetterStore(runtime),
       withStored: (subscription, topic) => withStoredIfAny(runtime, subscription, topic),

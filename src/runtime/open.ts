@@ -7,9 +7,7 @@ import {
 } from '../shared/backends/firestore/open.ts';
 import { restKeyStore } from '../shared/backends/firestore/rest.ts';
 import { firestoreStore } from '../shared/backends/firestore/store.ts';
-import { hasToolkitData } from '../shared/backends/firestore/toolkit-data.ts';
 import { pubsubBroker, pubsubSettings } from '../shared/backends/google/broker.ts';
-import { checkCredentials } from '../shared/backends/google/credentials.ts';
 import { restOf } from '../shared/backends/google/rest.ts';
 import { cloudTaskQueues } from '../shared/backends/google/task-queues.ts';
 import { loadClient } from '../shared/backends/packages.ts';
@@ -27,7 +25,6 @@ import type { Environment } from '../shared/core/options.ts';
 import { system as machine } from '../shared/core/time.ts';
 import { type Config, terraformDatabase } from './config/config.ts';
 import type { PostgresAddress } from './config/decide-database.ts';
-import type { Settings } from './config/settings.ts';
 import type { EmbeddedEmulator, Ports } from './context/ports.ts';
 import { probe } from './context/readiness.ts';
 import type { EmulatorCheck } from './local/listening.ts';
@@ -201,23 +198,6 @@ export function openRuntime(config: Config, dependencies: RuntimeDependencies): 
 /** @throws INVALID_SETTINGS without the package `pg` */
 export const postgresOf = ({ url, schema }: PostgresAddress): Promise<Database<unknown>> =>
   postgresAt(url, { schema });
-
-/** @throws without the client package, credentials or a response */
-export async function isDataInFirestore(
-  config: Config,
-  probeSettings: Settings,
-  collections?: readonly string[],
-): Promise<boolean> {
-  const address = databaseOf(config);
-  if (!address.emulatorHost) {
-    const { PubSub } = await loadClient('pubsub', () => import('@google-cloud/pubsub'));
-    const checking = checkCredentials(new PubSub({ projectId: address.projectId }));
-    await probe(probeSettings, machine.clock, 'Firestore', checking);
-  }
-  const db = (await loadFirestore(false))(address);
-  const reading = hasToolkitData(db, config.settings.COLLECTION_PREFIX, collections);
-  return closingAfter(db, probe(probeSettings, machine.clock, 'Firestore', reading));
-}
 
 /** Closing is not awaited, because it waits for a read that has timed out. */
 const closingAfter = <T>(db: FirestoreClient, work: Promise<T>) =>

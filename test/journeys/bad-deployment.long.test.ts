@@ -3,6 +3,7 @@ import { z } from 'zod';
 import { startEmulator } from '../../src/entry/emulator.ts';
 import { connect, deadLetter } from '../../src/entry/index.ts';
 import { silentLog } from '../../src/testing/doubles.ts';
+import { confirmed } from '../support/data/confirmed.ts';
 import { installedFolder } from './support/folders.ts';
 import { section } from './support/page.ts';
 import { openTerminal } from './support/terminal.ts';
@@ -135,7 +136,9 @@ test('a replay runs every message again in order, and closes the dead letter', a
   );
   await publish({ key: 'order-20', customer: 'bob', status: 'active' });
 
-  await terminal.run(guide('Replay').block('sh').replaceAll('2026-01-31T09:30:00Z', deployedAt));
+  await terminal.run(
+    confirmed(guide('Replay').block('sh')).replaceAll('2026-01-31T09:30:00Z', deployedAt),
+  );
   await terminal.run(guide('Resume blocked streams').block('sh'));
   expect(saved).toEqual({ ada: ['active'] });
   await finish({ ada: ['active', 'past_due', 'active'], bob: ['trial', 'active'] });

@@ -34,7 +34,10 @@ export const controls: Readonly<Record<FaultName, (stage: Stage) => Promise<unkn
     const [from, order] = [new Date().toISOString(), stage.newOrder()];
     await stage.customers.place(order);
     await stage.until('the order is paid', async () => (await timesPaid(stage, order.id)) > 0);
-    await stage.operator.shell('billing', `${toolkit} subscriptions replay billing --from ${from}`);
+    await stage.operator.shell(
+      'billing',
+      `${toolkit} subscriptions replay billing --from ${from} --yes`,
+    );
     await stage.until('it is paid again', async () => (await timesPaid(stage, order.id)) > 1);
   },
 

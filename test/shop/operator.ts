@@ -3,6 +3,7 @@ import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Shop } from '../../examples/shop/local/shop.ts';
 import type { Finding } from '../../src/cli/doctor/facts.ts';
+import { confirmed } from '../support/data/confirmed.ts';
 import { until } from '../support/time/until.ts';
 import type { Project } from './packages.ts';
 
@@ -114,7 +115,7 @@ export function createOperator(
           `${incident} needs a second command after ${commands.get(incident)}: ${command}`,
         );
       commands.set(incident, command);
-      return shell(service, command);
+      return shell(service, confirmed(command));
     },
   };
 }

@@ -125,7 +125,7 @@ const rows: Readonly<Record<string, (env: Environment, letter: Letter) => Promis
     'dead-letters discard --all --yes',
   ),
   '`redrive --list`': commands('redrive --subscription=dead-letters --list'),
-  '`redrive --as`': commands('redrive --subscription=dead-letters --as=accept-new'),
+  '`redrive --as`': commands('redrive --subscription=dead-letters --as=accept-new --yes'),
   '`delay status`, `list`, `get`': commands('delay status', 'delay list', 'delay get later'),
   '`delay cancel`, `reschedule`, `repair`': commands(
     'delay reschedule later --at=2099-01-01T00:00:00Z',

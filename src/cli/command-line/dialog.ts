@@ -1,5 +1,6 @@
 import type { UnknownName } from '../../operator/names/known-names.ts';
-import type { Log } from '../../shared/core/ports.ts';
+import { printable } from '../../shared/core/printable.ts';
+import { UsageError } from './failure.ts';
 import type { Where } from './place.ts';
 
 /**
@@ -12,25 +13,14 @@ export type Dialog = {
   /** Writes a line to standard error. */
   tell(line: string): void;
   warnOfUnknown(name: UnknownName, text: string): void;
-  /** Logs a warning. With `--json`, adds it to the field `warnings` of all later output instead. */
-  warn(text: string, log: Pick<Log, 'warn'>): void;
-  /**
-   * Holds back the last line of JSON until `work` ends, so that the line includes every warning.
-   */
-  withLateWarnings<T>(work: () => Promise<T>): Promise<T>;
   /** Shows the effects and asks whether to continue. Absent without a terminal, and with `--yes` or `--dry-run`. */
   readonly ask: ((effects: readonly string[]) => Promise<boolean>) | undefined;
 };
 
-/** Warns through the command's `Dialog`, or through the log if the command has no dialog. */
-export const warn = (
-  { dialog }: { readonly dialog?: Dialog | undefined },
-  log: Log,
-  text: string,
-): void => (dialog ? dialog.warn(text, log) : log.warn({}, text));
-
 /** The user did not answer yes. */
 export class Declined extends Error {}
+
+type Preview = () => readonly string[] | Promise<readonly string[]>;
 
 /**
  * In a terminal, asks for confirmation before a change that cannot be undone.
@@ -40,11 +30,35 @@ export class Declined extends Error {}
  */
 export async function confirm(
   { dialog }: { readonly dialog?: Dialog },
-  preview: () => readonly string[] | Promise<readonly string[]>,
+  preview: Preview,
 ): Promise<boolean> {
   if (!dialog?.ask) return false;
   const effects = await preview();
   if (effects.length === 0) return false;
   if (await dialog.ask(effects)) return true;
   throw new Declined('Nothing was changed.');
+}
+
+/**
+ * `confirm` for a change to many messages or streams. Without a terminal, as in a pipe, it needs
+ * `--yes`.
+ * @throws Declined, UsageError
+ */
+export async function confirmMany(
+  call: {
+    readonly dialog?: Dialog;
+    readonly flags: { readonly yes: boolean; readonly 'dry-run'?: boolean };
+  },
+  preview: Preview,
+): Promise<void> {
+  if (call.dialog?.ask) return void (await confirm(call, preview));
+  if (call.flags.yes || call.flags['dry-run']) return;
+  const effects = await preview();
+  if (effects.length > 0)
+    throw new UsageError(
+      [
+        'nothing was changed; without a terminal, add --yes to confirm, which cannot be undone:',
+        ...effects.map(printable),
+      ].join('\n'),
+    );
 }

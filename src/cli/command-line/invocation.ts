@@ -19,3 +19,19 @@ export type Invocation<Name extends CommandName> = {
   /** Added by `runCli`. */
   readonly dialog?: Dialog;
 };
+
+type DatabaseCommandName =
+  | 'status'
+  | 'message'
+  | 'restored'
+  | 'erase'
+  | 'consumer'
+  | 'dead-letters'
+  | 'redrive'
+  | 'streams'
+  | 'subscriptions'
+  | 'delay'
+  | 'relay';
+
+/** The parsed command line of any command that works on the toolkit's database. */
+export type DatabaseCall = { [One in DatabaseCommandName]: Invocation<One> }[DatabaseCommandName];

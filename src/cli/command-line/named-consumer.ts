@@ -1,9 +1,8 @@
 import { operatorOf } from '../../operator/operator.ts';
-import type { Config } from '../../runtime/config/config.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { UsageError } from './failure.ts';
-import { withRuntime } from './with-runtime.ts';
+import { type CommandConfig, withRuntime } from './with-runtime.ts';
 
 /**
  * Returns the only match, and throws if there are several: a command that changes data must not
@@ -40,13 +39,13 @@ async function resolveSubscription(runtime: OpenRuntime, given: string): Promise
  * @throws UsageError, STORE_UNAVAILABLE
  */
 export async function withNamedConsumer(
-  config: Config,
+  config: CommandConfig,
   {
     consumer,
     subscription,
   }: { readonly [Name in 'consumer' | 'subscription']?: string | undefined },
-): Promise<Config> {
-  if (subscription === undefined && !consumer) return config;
+): Promise<CommandConfig> {
+  if (subscription === undefined && consumer === undefined) return config;
   if (subscription !== undefined && consumer !== undefined)
     throw new UsageError('pass either --consumer or --subscription, not both');
   const CONSUMER = await withRuntime(config, async (runtime) => {

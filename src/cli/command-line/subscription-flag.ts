@@ -3,10 +3,6 @@ import { UsageError } from './failure.ts';
 
 /** Validates the optional name of a dead-letter subscription. @throws UsageError */
 export function checkSubscriptionFlag(given: string | undefined): void {
-  if (given === '')
-    throw new UsageError(
-      '--subscription is empty; name the dead-letter subscription, or omit the flag',
-    );
   if (given !== undefined && !subscriptionName.test(given))
     throw new UsageError(`--subscription is "${given}"; a subscription name has ${idRule}`);
 }

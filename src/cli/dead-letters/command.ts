@@ -2,11 +2,11 @@ import { commandReads } from '../../operator/dead-letters/groups.ts';
 import { operatorOf } from '../../operator/operator.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { withStoredData } from '../command-line/empty-database.ts';
 import { locationOf } from '../command-line/location.ts';
 import { resolveConsumer } from '../command-line/named-consumer.ts';
 import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
+import { withStoredData } from '../command-line/with-stored-data.ts';
 import { checkedLimit } from '../redrive/input.ts';
 import { checkedId, choiceOf } from './input.ts';
 import {
@@ -30,15 +30,15 @@ export async function runDeadLetters(
   context: Output & { readonly environment: Environment },
 ): Promise<number> {
   const run = runners[call.verb](call, context);
-  const config = await commandConfig('redrive', call, context.environment);
-  return withStoredData(call, config, context.environment, async (runtime, warnIfUnused) => {
+  const config = commandConfig('redrive', call, context.environment);
+  return withStoredData(call, config, async (runtime) => {
     const { consumer: given, subscription } = call.flags;
     const consumer = given && (await resolveConsumer(runtime, given));
     const operator = operatorOf(runtime);
-    if (!given || consumer === given) return run(operator, runtime, warnIfUnused);
+    if (!given || consumer === given) return run(operator, runtime);
     // A subscription's name must not select the dead letters of its consumer's other subscriptions.
     const flags = { ...call.flags, consumer, subscription: subscription ?? given };
-    return runners[call.verb]({ ...call, flags }, context)(operator, runtime, warnIfUnused);
+    return runners[call.verb]({ ...call, flags }, context)(operator, runtime);
   });
 }
 
@@ -46,12 +46,11 @@ const grouping = { mostGroups: 500, reads: commandReads, mostCauses: Number.POSI
 
 const groups: Runner =
   ({ flags }, { print }) =>
-  async ({ deadLetters, deadLetterTopics }, { config }, warnIfUnused) => {
+  async ({ deadLetters, deadLetterTopics }, { config }) => {
     const [found, topics] = await Promise.all([
       deadLetters.groups(grouping),
       deadLetterTopics.check(),
     ]);
-    await warnIfUnused();
     const { total, retrying, isMore, lacksIndex } = found;
     if (flags.json)
       print(

@@ -5,7 +5,6 @@ import {
 } from '../../shared/failures/dead-letters/filter.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { checkedReason } from '../redrive/input.ts';
 
 /** A group by its short id, or the dead letters that match a filter. */
 export type Choice = { readonly groupId: string } | DeadLetterSelection;
@@ -21,8 +20,7 @@ export function checkedId(id: string): string {
  * @throws UsageError for flags that contradict each other, and for a change without any selection
  */
 export function choiceOf({ verb, operands: [id], flags }: Invocation<'dead-letters'>): Choice {
-  const { subscription, consumer, key, stream, group } = flags;
-  const reason = flags.reason === undefined ? undefined : checkedReason(flags.reason);
+  const { subscription, consumer, key, stream, reason, group } = flags;
   const given = {
     id: id === undefined ? id : checkedId(id),
     subscription,

@@ -11,14 +11,13 @@ import { ordersBySubscription } from '../../shared/failures/dead-letters/decide-
 import { isLeftByRetry } from '../../shared/failures/dead-letters/decide-repeats.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
 import { orderLines } from '../advice/order-lines.ts';
-import { confirm } from '../command-line/dialog.ts';
-import { UsageError } from '../command-line/failure.ts';
+import { confirm, confirmMany } from '../command-line/dialog.ts';
 import { locationOf } from '../command-line/location.ts';
 import { checkedLimit } from '../redrive/input.ts';
 import { type Choice, choiceOf } from './input.ts';
 import { discardLines, groupJson, lettersText } from './lines.ts';
 
-import { type Call, missingIndex, type Runner, targetOf } from './runner.ts';
+import { missingIndex, type Runner, targetOf } from './runner.ts';
 
 /**
  * Finds how retrying the selected dead letters would change the message order, and how many the
@@ -89,16 +88,6 @@ async function readSelection(
   return { of, count, listedGroups: isListed ? (causes ?? []) : undefined, ...preview };
 }
 
-/** Asks on a terminal. Without one, a discard by filter needs `--yes`. @throws UsageError */
-async function confirmDiscard(call: Call, { count, listedGroups }: Selection): Promise<void> {
-  if (count === 0) return;
-  const isConfirmed = await confirm(call, () => [`This would discard ${lettersText(count)}.`]);
-  if (listedGroups && !call.flags.yes && !isConfirmed)
-    throw new UsageError(
-      `this would discard ${lettersText(count)}, which cannot be undone; add --yes to confirm`,
-    );
-}
-
 const outOfOrderOf = ({ orders }: Selection) => (orders.length > 0 ? orders : undefined);
 
 function dryRunText(selection: Selection, json: boolean | undefined): string {
@@ -137,7 +126,10 @@ export const retryOrDiscard =
         print(dryRunText(selection, json));
         return 0;
       }
-      if (verb === 'discard') await confirmDiscard(call, selection);
+      if (verb === 'discard' && selected > 0)
+        await (id === undefined ? confirmMany : confirm)(call, () => [
+          `This would discard ${lettersText(selected)}.`,
+        ]);
       const counts = { requested: 0, published: 0, discarded: 0, left: 0 };
       if (of)
         await deadLetters.resolve(verb, {

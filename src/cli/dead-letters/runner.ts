@@ -20,7 +20,6 @@ export type Runner = (
 ) => (
   operator: Operator,
   runtime: Pick<OpenRuntime, 'system' | 'log' | 'config'>,
-  warnIfUnused: () => Promise<void>,
 ) => Promise<number>;
 
 export const missingIndex = () =>

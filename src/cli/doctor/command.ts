@@ -1,18 +1,14 @@
-import { withRegisteredProject } from '../../runtime/choose-database.ts';
 import { configOf } from '../../runtime/config/config.ts';
-import { decideDatabase } from '../../runtime/config/decide-database.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { printable } from '../../shared/core/printable.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
-import { warnIfEmpty } from '../command-line/empty-database.ts';
 import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { databaseWordsOf } from '../command-line/location.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { placeLine, whereOf } from '../command-line/place.ts';
-import { commandLog } from '../command-line/with-runtime.ts';
 import { diagnose, isLocal } from './decide.ts';
 import { checkedIn, hasFoundNothing } from './decide-checked.ts';
 import { targetOf } from './decide-target.ts';
@@ -50,14 +46,12 @@ export async function runDoctor(
   if (stray) throw new UsageError(`--${stray} needs --live`);
   const output = terraform === undefined ? undefined : await readTerraformOutput(terraform);
   const { environment, scope, subscriptions, functions } = targetOf(shell, output, flags);
-  // Unlike other commands, doctor does not first check that the schema exists, because a missing
-  // schema is a finding.
-  const choice = decideDatabase(environment, databaseFlagsOf(flags));
-  if (choice.database === 'firestore' && choice.warning) commandLog().warn({}, choice.warning);
-  const postgres = postgresTargetOf(choice, databaseFlagsOf(flags));
-  const fromTerraform = locationVariables.filter(
-    (name) => environment[name] && environment[name] !== shell[name],
-  );
+  const postgres = postgresTargetOf(environment, databaseFlagsOf(flags));
+  // Without STORE, a suggested command would use the shell's DATABASE_URL.
+  const fromTerraform = [
+    ...locationVariables,
+    ...(shell.DATABASE_URL && !postgres ? ['STORE'] : []),
+  ].filter((name) => environment[name] && environment[name] !== shell[name]);
   const location = {
     variables: fromTerraform.map((name) => `${name}=${quoted(environment[name] ?? '')}`).join(' '),
     flags: databaseWordsOf(postgres?.address, databaseFlagsOf(flags)),
@@ -77,9 +71,7 @@ export async function runDoctor(
       say,
     });
 
-  const sound = soundSettings(
-    await withRegisteredProject(environment, postgres?.address, commandLog()),
-  );
+  const sound = soundSettings(environment);
   const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
   const place = whereOf(config);
   dialog?.announce(place);
@@ -108,8 +100,6 @@ export async function runDoctor(
     ...checkedLines(outcome),
     ...summaryLines(judged, isLocal(facts.place), 'value' in facts.attention),
   ];
-  const isEmpty = 'value' in facts.attention && facts.attention.value.isEmpty;
-  await warnIfEmpty(call, config, environment, async () => isEmpty);
   for (const line of json
     ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))]
     : lines())

@@ -45,7 +45,7 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ch
     ? [
         {
           what: 'messages',
-          why: 'the database holds no toolkit data, and no service has registered',
+          why: 'the database holds no toolkit data, and no service has registered; check the project and DATABASE_URL',
         },
       ]
     : unknown.map((name) => ({

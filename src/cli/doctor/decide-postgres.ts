@@ -17,9 +17,7 @@ export function decidePostgres(
   place: PostgresLocation,
   isLocal: boolean,
 ): CheckResult {
-  const hint = place.isImplied
-    ? '. If the toolkit keeps its data in Firestore, set STORE=firestore'
-    : '';
+  const { hint } = place;
   if ('lacksDriver' in facts)
     return {
       findings: [

@@ -31,8 +31,8 @@ export type DeploymentLocation = {
 /** Describes a Postgres database, without its password. */
 export type PostgresLocation = {
   readonly schema: string;
-  /** Whether Postgres was chosen only because DATABASE_URL is set. */
-  readonly isImplied: boolean;
+  /** The advice of `firestoreHintOf`, for the end of a finding. */
+  readonly hint: string;
   /** The database's URL, quoted for use in a shell command. */
   readonly target: string;
 };

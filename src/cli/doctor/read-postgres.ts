@@ -1,10 +1,12 @@
-import type {
-  DatabaseChoice,
-  DatabaseFlags,
-  PostgresAddress,
+import {
+  type DatabaseFlags,
+  decideDatabase,
+  firestoreHintOf,
+  type PostgresAddress,
 } from '../../runtime/config/decide-database.ts';
 import { type OpenRuntime, postgresOf } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
+import type { Environment } from '../../shared/core/options.ts';
 import { urlWordOf } from '../command-line/location.ts';
 import { type Asking, timed } from './ask.ts';
 import type { PostgresFacts, PostgresLocation } from './facts.ts';
@@ -16,15 +18,13 @@ export type PostgresTarget = {
 };
 
 export function postgresTargetOf(
-  choice: DatabaseChoice,
+  environment: Environment,
   given: DatabaseFlags,
 ): PostgresTarget | undefined {
-  if (choice.database !== 'postgres') return undefined;
-  const { address, isImplied } = choice;
-  return {
-    address,
-    place: { schema: address.schema, isImplied, target: urlWordOf(address, given) },
-  };
+  const address = decideDatabase(environment, given);
+  if (!address) return undefined;
+  const hint = firestoreHintOf(environment, given);
+  return { address, place: { schema: address.schema, hint, target: urlWordOf(address, given) } };
 }
 
 export async function readPostgres(

@@ -1,10 +1,12 @@
-import { postgresAddressOf, schemaOf } from '../../runtime/config/decide-database.ts';
+import { decideDatabase, schemaOf } from '../../runtime/config/decide-database.ts';
 import { postgresOf } from '../../runtime/open.ts';
 import { migrationScript } from '../../shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../shared/backends/postgres/migrations/migrations.ts';
+import { invalid } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
+import { UsageError } from '../command-line/failure.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { whereIn } from '../command-line/place.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
@@ -15,6 +17,8 @@ export async function migratePostgres(
   environment: Environment,
   print: (line: string) => void,
 ): Promise<void> {
+  if (flags.project !== undefined)
+    throw new UsageError('--project needs --firestore; DATABASE_URL chooses a Postgres database');
   const databaseFlags = databaseFlagsOf(flags);
   const schema = schemaOf(environment, databaseFlags);
   const report = (answer: object, line: string) =>
@@ -28,11 +32,11 @@ export async function migratePostgres(
     const sql = `-- The schema ${schema} of pubsub-toolkit, version ${latestVersion}. It is safe to run again.\n${migrationScript(schema)}`;
     return report({ sql }, sql);
   }
-  const address = postgresAddressOf(
-    environment,
-    databaseFlags,
-    'migrate without --firestore, --database-url or --print',
-  );
+  const address = decideDatabase(environment, databaseFlags);
+  if (!address)
+    throw invalid(
+      `${environment.DATABASE_URL ? 'STORE is firestore' : 'DATABASE_URL is not set'}; migrate needs a Postgres database, --firestore or --print`,
+    );
   dialog?.announce(whereIn(environment, address));
   const store = (await postgresOf(address)).openStore({ system, log: commandLog() });
   try {

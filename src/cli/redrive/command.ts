@@ -16,11 +16,12 @@ import {
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 import type { DeadLetterSubscription } from '../../shared/failures/redrive/subscription.ts';
 import { orderLines } from '../advice/order-lines.ts';
-import { confirm } from '../command-line/dialog.ts';
+import { confirm, confirmMany } from '../command-line/dialog.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { locationOf } from '../command-line/location.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';
 import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
+import { withStoredData } from '../command-line/with-stored-data.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
@@ -37,13 +38,13 @@ export async function runRedrive(
 ): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const given = await commandConfig('redrive', invocation, {
+  const given = commandConfig('redrive', invocation, {
     ...environment,
     ...command.settings,
   });
   const config = await withNamedConsumer(given, { consumer: invocation.flags.consumer });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
-  return withRuntime(config, async (runtime) => {
+  const run = async (runtime: OpenRuntime) => {
     const topics = operatorOf(runtime).deadLetterTopics;
     const name = command.subscription ?? (await topics.defaultSubscription());
     const setup = await topics.checkReadable(name, invocation.flags.force);
@@ -72,7 +73,7 @@ export async function runRedrive(
       limit,
     };
     if (as)
-      await confirm(invocation, async () => {
+      await (messageIds.size === 1 ? confirm : confirmMany)(invocation, async () => {
         const effect = `This would ${as === 'keep-old' ? 'discard' : topic === undefined ? 'retry' : 'publish again'}`;
         if (invocation.flags.force || !setup || warningOfHiding(setup) !== undefined)
           return [
@@ -134,7 +135,11 @@ export async function runRedrive(
       }),
     );
     return warning !== undefined && found === 0 ? 1 : 0;
-  });
+  };
+  const mayLackDatabase =
+    !config.postgres &&
+    (config.keyStore === 'redis' || environment.DEDUP_MODE?.toLowerCase() === 'off');
+  return mayLackDatabase ? withRuntime(config, run) : withStoredData(invocation, config, run);
 }
 
 /**

@@ -43,6 +43,14 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
     );
   const as = list ? undefined : checkedAs(flags.as);
   const limit = checkedLimit(flags.limit);
+  if (topic !== undefined && as !== 'accept-new')
+    throw new UsageError('--topic needs --as accept-new, because nothing else publishes');
+  if (consumer !== undefined && list)
+    throw new UsageError('--consumer selects no dead letters; with --list, pass --source');
+  if (store?.toLowerCase() === 'firestore' && (flags['database-url'] ?? flags['database-schema']))
+    throw new UsageError(
+      '--database-url and --database-schema are for Postgres; omit --store firestore',
+    );
   if (topic !== undefined && !topicName.test(topic))
     throw new UsageError(`--topic is "${topic}", which is not a valid topic name`);
   return {
@@ -54,7 +62,7 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
     dryRun: flags['dry-run'],
     messageIds: new Set(flags['message-id']),
     choice: {
-      reasons: flags.reason.map(checkedReason),
+      reasons: flags.reason,
       sources: flags.source,
       keys: flags.key,
       leastAgeMs: checkedAge(flags['older-than']),
@@ -89,11 +97,6 @@ function checkedAs(text: string | undefined): Redrive {
 
 export const checkedLimit = (text: string | undefined): number =>
   wholeNumber('limit', text, 1, 999_999_999) ?? Number.POSITIVE_INFINITY;
-
-export function checkedReason(text: string): Reason {
-  if (text !== '') return text;
-  throw new UsageError('--reason is empty; it must be a reason such as attempts or conflict');
-}
 
 function checkedAge(text: string | undefined): number {
   const ageMs = text === undefined ? 0 : durationMsOf(text);

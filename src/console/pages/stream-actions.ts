@@ -41,8 +41,6 @@ type Plan = {
   readonly run: (commands: FifoCommands, shown: Shown) => Promise<CommandOutcome>;
   /** The text that reports the action's success. */
   readonly told: (shown: Shown) => string;
-  /** The text that reports a warning of the command, unless the stream's page says the same. */
-  readonly warned?: (warning: string) => string;
 };
 
 export const noTakeOver =
@@ -78,7 +76,6 @@ const plans: Readonly<Record<string, Plan>> = {
     standing: (now, shown) => (isPast(now, shown) ? 'over' : unlessMoved(now)),
     run: (commands, { stream, number }) => commands.skip(stream, number),
     told: ({ number }) => `Sequence number ${number} was skipped.`,
-    warned: (warning) => `Warning: ${warning}.`,
   },
   'fifo.reset': {
     standing: (now, shown) => (now.cursor.epoch > shown.epoch ? 'over' : unlessMoved(now)),
@@ -148,7 +145,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
         return { kind: 'refused', text: `Nothing was changed: ${moved}. ${placeText(now)}`, about };
       const { outcome, isSent } = await run(view, shown, plan, current);
       if (outcome.kind === 'done') {
-        const { status, warning } = outcome;
+        const { status } = outcome;
         const waiting =
           status.lowestParked && 'Parked messages run with the next sweep, within a minute.';
         const next = isSent
@@ -156,9 +153,7 @@ async function change(view: View, shown: Shown, plan: Plan): Promise<ActionResul
           : waiting;
         return {
           kind: 'done',
-          text: [plan.told(shown), next, warning && plan.warned?.(warning)]
-            .filter(Boolean)
-            .join(' '),
+          text: [plan.told(shown), next].filter(Boolean).join(' '),
           about: { ...about, after: placeOf(status) },
         };
       }

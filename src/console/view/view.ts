@@ -30,8 +30,6 @@ export type DataLocation = {
 /** The services that pages and actions work with. */
 export type Connection = {
   readonly place: DataLocation;
-  /** Firestore is used only because the database at DATABASE_URL was down or full. */
-  readonly isFallback?: boolean;
   readonly operator: Operator;
   readonly runtime: OpenRuntime;
   readonly pubsub: PubSub;

@@ -269,13 +269,3 @@ export async function checkDeadLetterTopics(
     return [{ subscription: '', kind: 'not-checked', why }];
   }
 }
-
-/** Whether a subscription reads the dead-letter topic of a registered service. */
-export async function knowsDeadLetterTopic(
-  runtime: TopicContext & Pick<RuntimeContext, 'broker'>,
-  subscription: string | undefined,
-) {
-  const name = subscription ?? (await defaultDeadLetterSubscription(runtime));
-  const [{ topic }] = await runtime.broker.subscription(name).getMetadata();
-  return (await runtime.registry()).deadLetterTopics.includes(topic ?? '');
-}

@@ -1,3 +1,4 @@
+import { publicUrlOf } from '../../runtime/config/decide-database.ts';
 import type { RuntimeContext } from '../../runtime/context/context.ts';
 import type { ConsumerStream } from '../../shared/backends/store/inspection.ts';
 import { invalid } from '../../shared/core/errors.ts';
@@ -18,8 +19,6 @@ export type NameFilter = { readonly [Name in 'subscription' | 'consumer']?: stri
 
 export const maxListed = 10;
 const maxScanned = 200;
-/** Longer than any back-off of an outbox entry. */
-const outboxHorizonMs = 86_400_000;
 
 export function unknownNameText({ kind, name, known }: UnknownName): string {
   const listed = known.slice(0, maxListed).map(quoted).join(', ') || 'none';
@@ -69,26 +68,25 @@ export async function unknownInFilter(
   return consumer ? unknownConsumer(parts, consumer) : undefined;
 }
 
-async function hasOutboxEntries({ store }: Parts): Promise<boolean> {
-  const queries = (await store()).inspect.begin();
-  return (await queries.dueEntries(queries.nowMs() + outboxHorizonMs, 1)).rows.length > 0;
-}
-
-/** Whether a service has used the database. What a stray command leaves, such as a pause, does not count. */
-async function hasServiceRecords(parts: Parts): Promise<boolean> {
-  if ((await parts.registry(1)).services.length > 0) return true;
-  const queries = (await parts.store()).inspect.begin();
-  const pages = await Promise.all([
-    queries.counters('', 1),
-    queries.pendingDelays(1),
-    queries.deadEntries(1),
-    queries.deadLetters({ state: 'dead' }, 1),
+/**
+ * Whether a service has used the database. Low-level components do not register, so any record of a
+ * message counts, also of a finished one. What a stray command leaves, such as a pause, does not.
+ */
+export async function hasServiceRecords(parts: Parts): Promise<boolean> {
+  if ((await parts.registry()).services.length > 0) return true;
+  const { scans, streamRecords, inspect } = await parts.store();
+  const { services, consumers, outbox, parked, delays, retries, deadLetters } = scans;
+  const { counters, cursors } = streamRecords;
+  const queries = inspect.begin();
+  const found = await Promise.all([
+    ...[services, consumers, outbox, parked, delays, retries, deadLetters, counters, cursors].map(
+      (records) => records.list('', 1),
+    ),
+    queries.lateness(0, 1),
+    // The store's self-test leaves records of its own.
+    queries.recordConsumers(2).then((names) => names.filter((name) => name !== 'ptk-check')),
   ]);
-  return (
-    pages.some(({ rows }) => rows.length > 0) ||
-    (await hasOutboxEntries(parts)) ||
-    (await knownConsumers(parts)).length > 0
-  );
+  return found.some(({ length }) => length > 0);
 }
 
 /** @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
@@ -96,11 +94,15 @@ export async function refuseEmptyDatabase(
   parts: Parts & Pick<RuntimeContext, 'config'>,
 ): Promise<void> {
   if (await hasServiceRecords(parts)) return;
-  const { database, projectId } = parts.config;
+  const { database, postgres, projectId, settings } = parts.config;
+  const { FIRESTORE_DATABASE: name, COLLECTION_PREFIX: prefix } = settings;
+  const schema = postgres
+    ? `the schema ${postgres.schema} of ${publicUrlOf(postgres.url) ?? 'DATABASE_URL'}`
+    : 'this Postgres database';
   throw invalid(
     database === 'postgres'
-      ? 'this Postgres database holds no toolkit records, so nothing was changed; check DATABASE_URL and DATABASE_SCHEMA'
-      : `the Firestore database of project ${projectId} holds no toolkit records, so nothing was changed; check the project, FIRESTORE_DATABASE and COLLECTION_PREFIX. If your service uses Postgres, set DATABASE_URL`,
+      ? `${schema} holds no toolkit records; check DATABASE_URL and DATABASE_SCHEMA`
+      : `the Firestore database ${name} of project ${projectId} holds no toolkit records${prefix && ` with the prefix ${prefix}`}; check the project, FIRESTORE_DATABASE and COLLECTION_PREFIX. If your service uses Postgres, set DATABASE_URL`,
   );
 }
 

@@ -26,6 +26,7 @@ import { type SourceParts, sourcesOf } from '../diagnosis/runtime-sources.ts';
 import type { Sources } from '../diagnosis/sources.ts';
 import { retiredAmong } from '../erase/consumer-use.ts';
 import { consumersNamed, decideConsumers } from '../names/decide-consumers.ts';
+import { hasServiceRecords } from '../names/known-names.ts';
 import { consumersIn } from '../names/read-consumers.ts';
 import { retentionReaderOf } from '../subscriptions/projects.ts';
 import { readEmulatorSubscriptions } from '../subscriptions/read-emulator.ts';
@@ -123,25 +124,20 @@ export async function readAttention(
     isDeleted: memoized(runtime.resources.isDeleted),
   };
   const retentionMsOf = hasPubsub ? retentionReaderOf(runtime) : async () => undefined;
-  const [problems, letters, topics, stored, counters, delays, outbox, standing, unowned] =
-    await Promise.all([
-      readCountedProblems(sources),
-      storesLetters
-        ? readDeadLetterGroups(sources, { mostGroups, reads: commandReads })
-        : undefined,
-      hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
-      consumersIn(queries),
-      queries.counters('', 1),
-      queries.pendingDelays(1),
-      queries.dueEntries(queries.nowMs() + 3_600_000, 1),
-      Promise.all([
-        queries.fetchNowMs(),
-        hasPubsub ? readEmulatorSubscriptions(runtime.config) : undefined,
-      ]).then(([nowMs, onEmulator]) =>
-        readStanding(registry.subscriptions, retentionMsOf, nowMs, onEmulator),
-      ),
-      hasPubsub ? readUnowned(sources, { ...consumerParts, most: thorough.rows }) : undefined,
-    ]);
+  const [problems, letters, topics, stored, isUsed, standing, unowned] = await Promise.all([
+    readCountedProblems(sources),
+    storesLetters ? readDeadLetterGroups(sources, { mostGroups, reads: commandReads }) : undefined,
+    hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
+    consumersIn(queries),
+    hasServiceRecords(runtime),
+    Promise.all([
+      queries.fetchNowMs(),
+      hasPubsub ? readEmulatorSubscriptions(runtime.config) : undefined,
+    ]).then(([nowMs, onEmulator]) =>
+      readStanding(registry.subscriptions, retentionMsOf, nowMs, onEmulator),
+    ),
+    hasPubsub ? readUnowned(sources, { ...consumerParts, most: thorough.rows }) : undefined,
+  ]);
   const withMessages = [
     ...problems.groups.flatMap((group) => group.problems),
     ...(letters?.groups ?? []),
@@ -164,15 +160,6 @@ export async function readAttention(
       : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one))
         ? ofNamed
         : undefined;
-  const lists = [
-    known,
-    registry.services,
-    counters.rows,
-    delays.rows,
-    outbox.rows,
-    problems.groups,
-    letters?.groups ?? [],
-  ];
   const blocked = await readBlocked(sources);
   const hasMoreFailures = problems.groups.some(
     ({ cause, isMore }) => isMore && cause === 'handler-failed',
@@ -190,6 +177,6 @@ export async function readAttention(
     retiredConsumers,
     standing,
     unknown: only?.filter((consumer) => !known.includes(consumer)) ?? [],
-    isEmpty: lists.every((list) => list.length === 0),
+    isEmpty: !isUsed,
   };
 }

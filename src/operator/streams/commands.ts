@@ -12,7 +12,7 @@ import {
 } from '../../shared/fifo/cursor.ts';
 import { readCursor, readParked } from '../../shared/fifo/cursor-access.ts';
 import { resumeWarningOf } from '../../shared/fifo/decide-state.ts';
-import { skipWarningOf } from '../../shared/fifo/replay/decide-replay.ts';
+import { skipCutsReplay } from '../../shared/fifo/replay/decide-replay.ts';
 import { replayedFrom } from '../../shared/fifo/replay/rewind.ts';
 import { decideSkipAfterRestore } from '../../shared/fifo/restore/decide-restore.ts';
 import type { StreamPosition } from '../../shared/fifo/store.ts';
@@ -57,7 +57,7 @@ export type FifoCommands = {
   blocked(): Promise<readonly StreamStatus[]>;
   /**
    * Skips the next sequence number. Its message becomes a dead letter, whether it is parked now or
-   * arrives later.
+   * arrives later. While a replay is rewinding the stream, it needs `force`.
    */
   skip(stream: string, seq: number, how?: Forced): Promise<CommandOutcome>;
   /**
@@ -169,17 +169,16 @@ export function createFifoCommands(parts: FifoCommandParts): FifoCommands {
       if ((await holdsAsideMessages(context, stream)) && !(await readCursor(context, stream)))
         return skipBeforeAside(stream, seq, force);
       const first = await missingFirst(stream);
-      let warning: string | undefined;
-      const result = await change(stream, force, (cursor) => {
+      return change(stream, force, (cursor) => {
         if (!cursor && first?.seq === seq)
           return (_, writeId) => skippedNext(freshCursor(first.epoch, seq), writeId);
         if (!cursor) return `${noCursor(stream)}; use reset to create one`;
         if (cursor.last + 1 !== seq)
           return `sequence number ${seq} of stream ${stream} is not the next one, which is ${cursor.last + 1}`;
-        warning = skipWarningOf(stream, cursor);
+        if (!force && skipCutsReplay(cursor))
+          return `a replay is still rewinding stream ${stream}, and after a skip it would leave out the messages before sequence number ${seq}; wait, cancel the replay, or use force`;
         return skippingNext(context, stream);
       });
-      return result.kind === 'done' && warning ? { ...result, warning } : result;
     },
 
     async resume(stream, { force } = {}) {

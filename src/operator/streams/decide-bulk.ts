@@ -1,4 +1,5 @@
 import type { Cursor } from '../../shared/fifo/cursor.ts';
+import { skipCutsReplay } from '../../shared/fifo/replay/decide-replay.ts';
 import {
   type BlockCause,
   type BlockedGroup,
@@ -70,7 +71,7 @@ export function planBulk(
 /**
  * Why a listed stream is not changed.
  * - `moved`: it is no longer blocked as it was listed.
- * - `held`: a worker or another command holds it.
+ * - `held`: a worker or another command holds it, or a skip would cut its replay short.
  * - `afterSkip`: an operator has skipped the previous message, so this may be a repeated command.
  */
 export type Obstacle = 'moved' | 'held' | 'afterSkip';
@@ -94,5 +95,7 @@ export function obstacleOf(
   if (now.cause.id !== listed.cause.id) return 'moved';
   if (verb === 'skip' && cursor.last + 1 !== listed.seq) return 'moved';
   if (heldMs > 0) return 'held';
-  return verb === 'skip' && !force && followsSkip(cursor) ? 'afterSkip' : undefined;
+  if (verb !== 'skip' || force) return undefined;
+  if (skipCutsReplay(cursor)) return 'held';
+  return followsSkip(cursor) ? 'afterSkip' : undefined;
 }

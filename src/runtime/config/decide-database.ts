@@ -1,11 +1,7 @@
-import {
-  isPostgresUrl,
-  mayMisplacePassword,
-  urlFault,
-} from '../../shared/backends/postgres/connection/url.ts';
+import { mayMisplacePassword, urlFault } from '../../shared/backends/postgres/connection/url.ts';
 import { defaultSchema } from '../../shared/backends/postgres/decide.ts';
 import { schemaName, schemaNameRule } from '../../shared/backends/postgres/options.ts';
-import { invalid } from '../../shared/core/errors.ts';
+import { errorCodeOf, invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import type { Environment } from '../../shared/core/options.ts';
 import { readEnvironment, type Settings, withoutSecret } from './settings.ts';
 
@@ -17,29 +13,11 @@ export type DatabaseFlags = {
 
 export type PostgresAddress = { readonly url: string; readonly schema: string };
 
-/** The result of inspecting the database at DATABASE_URL. */
-export type DatabaseProbe = 'schema' | 'no schema' | 'no driver' | 'unreachable, data in Firestore';
-
-export type DatabaseChoice =
-  | { readonly database: 'firestore'; readonly warning?: string }
-  /**
-   * `isImplied`: DATABASE_URL is the only sign of Postgres, and a program may set it for its own
-   * data.
-   */
-  | {
-      readonly database: 'postgres';
-      readonly address: PostgresAddress;
-      readonly isImplied: boolean;
-    };
-
 const storeOf = (environment: Environment): string => environment.STORE?.toLowerCase() ?? '';
-
-const givenSchema = (environment: Environment, flags: DatabaseFlags): string =>
-  flags.schema ?? (environment.DATABASE_SCHEMA || defaultSchema);
 
 /** @throws INVALID_SETTINGS */
 export function schemaOf(environment: Environment, flags: DatabaseFlags): string {
-  const schema = givenSchema(environment, flags);
+  const schema = flags.schema ?? (environment.DATABASE_SCHEMA || defaultSchema);
   if (schemaName.test(schema)) return schema;
   const name = flags.schema === undefined ? 'DATABASE_SCHEMA' : '--database-schema';
   throw invalid(
@@ -48,7 +26,7 @@ export function schemaOf(environment: Environment, flags: DatabaseFlags): string
 }
 
 /** @param askedBy what needs Postgres, for the error @throws INVALID_SETTINGS */
-export function postgresAddressOf(
+function postgresAddressOf(
   environment: Environment,
   flags: DatabaseFlags,
   askedBy: string,
@@ -62,67 +40,52 @@ export function postgresAddressOf(
   return { url, schema: schemaOf(environment, flags) };
 }
 
+/** The flag or variable that asks for Postgres by name, if any. */
+const askingForPostgres = (environment: Environment, flags: DatabaseFlags) =>
+  (flags.url !== undefined && '--database-url') ||
+  (storeOf(environment) === 'postgres' && 'STORE=postgres') ||
+  (flags.schema !== undefined && '--database-schema');
+
 /**
- * Which database a command or the console uses. Errors and warnings never quote the URL, which may
- * hold a password.
- * @param look absent if the database was not inspected
- * @throws INVALID_SETTINGS if Postgres is asked for without a usable URL
+ * What to add to an error of Postgres if only DATABASE_URL has selected it, because an application
+ * may set that variable for its own data.
+ */
+export const firestoreHintOf = (environment: Environment, flags: DatabaseFlags): string =>
+  environment.DATABASE_URL &&
+  storeOf(environment) !== 'firestore' &&
+  !askingForPostgres(environment, flags)
+    ? `. If the toolkit keeps its data in Firestore, ${storeOf(environment) ? 'unset DATABASE_URL' : 'set STORE=firestore'}`
+    : '';
+
+/** Adds the result of `firestoreHintOf` to the error of a database that cannot be used. */
+export const withHint = (error: unknown, hint: string): unknown =>
+  hint === ''
+    ? error
+    : new ToolkitError(errorCodeOf(error) ?? 'STORE_UNAVAILABLE', textOf(error) + hint, error);
+
+/**
+ * Which database a command or the console uses. Errors never quote the URL, which may hold a
+ * password.
+ * @returns `undefined` for Firestore
+ * @throws INVALID_SETTINGS for Postgres without a usable URL or schema
  */
 export function decideDatabase(
   environment: Environment,
   flags: DatabaseFlags = {},
-  look?: DatabaseProbe,
-): DatabaseChoice {
-  const store = storeOf(environment);
-  const askedBy =
-    (flags.url !== undefined && '--database-url') ||
-    (store === 'postgres' && 'STORE=postgres') ||
-    (flags.schema !== undefined && '--database-schema');
-  if (askedBy)
-    return {
-      database: 'postgres',
-      address: postgresAddressOf(environment, flags, askedBy),
-      isImplied: false,
-    };
-  const url = environment.DATABASE_URL ?? '';
-  if (url === '' || store === 'firestore') return { database: 'firestore' };
-
-  // With keys in Redis, STORE is already set to another value.
-  const silence = store === '' ? 'set STORE=firestore' : 'unset DATABASE_URL';
-  const ignored = (why: string, fix: string): DatabaseChoice => ({
-    database: 'firestore',
-    warning: `DATABASE_URL is ignored and Firestore is used, because ${why}. For Postgres, ${fix}; for Firestore without this warning, ${silence}`,
-  });
-  if (!isPostgresUrl(url))
-    return ignored('it is not a Postgres URL', 'use a URL that begins with postgres://');
-  if (environment.FIRESTORE_DATABASE)
-    return ignored('FIRESTORE_DATABASE is set', 'set STORE=postgres');
-  const schema = givenSchema(environment, flags);
-  if (!schemaName.test(schema))
-    return ignored(
-      'DATABASE_SCHEMA is not a valid schema name for the toolkit',
-      'pass --database-schema',
-    );
-  if (look === 'unreachable, data in Firestore') {
-    const fault = urlFault(url);
-    return ignored(
-      `that database cannot be reached${fault ? ` (the URL ${fault})` : ''} and Firestore holds toolkit data`,
-      'set STORE=postgres',
-    );
+): PostgresAddress | undefined {
+  const askedBy = askingForPostgres(environment, flags);
+  if (!askedBy && (!environment.DATABASE_URL || storeOf(environment) === 'firestore'))
+    return undefined;
+  try {
+    return postgresAddressOf(environment, flags, askedBy || 'Postgres');
+  } catch (error) {
+    throw withHint(error, firestoreHintOf(environment, flags));
   }
-  if (look === 'no driver')
-    return ignored('the package pg is not installed', 'run `npm install pg`');
-  if (look === 'no schema')
-    return ignored(
-      `that database has no toolkit schema ${schema}`,
-      'run `npx pubsub-toolkit migrate`',
-    );
-  return { database: 'postgres', address: { url, schema }, isImplied: true };
 }
 
 /** Whether no variable chooses Firestore, so that the user may expect to see data in Postgres. */
 export const isFirestoreByDefault = (
-  database: DatabaseChoice['database'],
+  database: 'firestore' | 'postgres',
   environment: Environment,
 ): boolean =>
   database === 'firestore' && storeOf(environment) === '' && !environment.FIRESTORE_DATABASE;

@@ -184,7 +184,8 @@ export function createRuntimeContext<Transaction>(
     const opened = await ports.store();
     // A command or a function reports a full server instead.
     if (preset.hasTimers) await opened.waitForConnection?.();
-    if (config.mayCreate) await opened.migrate?.();
+    // The console creates no schema at DATABASE_URL, which may be meant for other data.
+    if (config.mayCreate && !config.postgres) await opened.migrate?.();
     await opened.checkSchema?.();
     registration.touch();
     projectGuard.saveTopics();

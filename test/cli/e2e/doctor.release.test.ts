@@ -23,6 +23,7 @@ import { createSequencer } from '../../../src/low-level/sequencer.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { keptDeadLetters, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { firestoreClient } from '../../support/clients/targets.ts';
+import { confirmed } from '../../support/data/confirmed.ts';
 import { databaseEnvironment, onFirestore } from '../../support/databases/database-under-test.ts';
 import { type StoreUnderTest, storeUnderTest } from '../../support/databases/store-under-test.ts';
 import { refusingAddress } from '../../support/servers/refusing-port.ts';
@@ -111,7 +112,7 @@ async function expectCommandsFixFindings(
   const before = await doctor(more, ...args);
   expect([before.code, before.findings.map(({ what }) => what)]).toEqual([1, things]);
   for (const { command } of before.findings) {
-    const line = command.replace('npx pubsub-toolkit', builtCli);
+    const line = confirmed(command).replace('npx pubsub-toolkit', builtCli);
     expect([line, await shell(line, more)]).toMatchObject([line, { code: 0 }]);
   }
   expect(await doctor(more, ...args)).toMatchObject({ code: 0, findings: [] });
@@ -343,22 +344,19 @@ if (onFirestore)
 // Firestore only: on Postgres, the existence of the schema shows that the toolkit uses the
 // database.
 if (onFirestore)
-  test.each(['doctor', 'status'])(
-    '%s names a project that holds nothing of the toolkit, and exits with 2',
-    async (command) => {
-      const lines: string[] = [];
-      const code = await runCli(
-        [command],
-        { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' },
-        (line) => void lines.push(line),
-      );
-      expect([code, lines[0], lines.at(-1)]).toEqual([
-        2,
-        expect.stringContaining('project mistyped'),
-        expect.stringMatching(/^nothing could be checked/),
-      ]);
-    },
-  );
+  test('doctor names a project that holds nothing of the toolkit, and exits with 2', async () => {
+    const lines: string[] = [];
+    const code = await runCli(
+      ['doctor'],
+      { ...env, GOOGLE_CLOUD_PROJECT: 'mistyped', CONSUMER: '' },
+      (line) => void lines.push(line),
+    );
+    expect([code, lines[0], lines.at(-1)]).toEqual([
+      2,
+      expect.stringContaining('project mistyped'),
+      expect.stringMatching(/^nothing could be checked/),
+    ]);
+  });
 
 /**
  * Starts an emulator with a shell command, until the test ends. Returns the environment variables

@@ -138,7 +138,7 @@ test('after skip removes a stream’s poison message, the next sweep runs the pa
   expect(await fifo.sweep()).toMatchObject({ run: 2 });
   expect(runs).toEqual(['1', '2', '3']);
   expect(await told('blocked')).toEqual([0, 'no stream is blocked']);
-  expect(await told('replay', 'orders/17', '--from', '2')).toEqual([
+  expect(await told('replay', 'orders/17', '--from', '2', '--yes')).toEqual([
     0,
     expect.stringContaining('To redeliver them, seek the subscription'),
   ]);
@@ -280,19 +280,21 @@ describe('without a consumer', () => {
     },
   );
 
-  test('skip warns if a replay is still rewinding the stream, beside its own warning', async () => {
-    await failing('six', 10)(numbered('rewound', 1), context()).catch(() => {});
+  test('skip needs --force while a replay is rewinding the stream', async () => {
+    await failing('six', 1)(numbered('rewound', 1), context()).catch(() => {});
     const key = cursorKeyOf('six', 'rewound');
     const { record, version } = (await opened.store.cursors.get(key)) ?? expect.unreachable();
     const replay = { atMs: 1, last: 0, isFinal: false };
     const rewind = { epoch: 100, round: 0, last: 2, skipped: [] };
     const rewound = { ...record, rev: record.rev + 1, replay, rewind };
     await opened.store.cursors.put(key, rewound, version, 'forever');
+    expect(await unnamed('skip', 'rewound', '--number', '1')).toEqual([
+      1,
+      expect.stringMatching(/^refused: a replay is still rewinding stream rewound.*force/),
+    ]);
     expect(await unnamed('skip', 'rewound', '--number', '1', '--force')).toEqual([
       0,
-      expect.stringMatching(
-        /^warning: .*later messages run without it.*\. Also, a replay was still rewinding stream rewound.*repeat the replay/,
-      ),
+      expect.stringContaining('1 skipped'),
     ]);
   });
 

@@ -136,7 +136,11 @@ describe('pubsub-toolkit relay', () => {
   });
 
   test.each([
-    [[], { GOOGLE_CLOUD_PROJECT: '' }, 'GOOGLE_CLOUD_PROJECT is not set; relay needs it'],
+    [
+      [],
+      { GOOGLE_CLOUD_PROJECT: '' },
+      'GOOGLE_CLOUD_PROJECT is not set; set it, or pass --project',
+    ],
     [
       [],
       { OUTBOX_RELAY_POLL_MS: '5' },

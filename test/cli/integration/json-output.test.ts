@@ -1,10 +1,12 @@
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
-import { onPostgres } from '../../support/databases/database-under-test.ts';
 import { connections, queueOf } from '../../support/setups/connected.ts';
 
-const { connected, connectedAnew, environment } = connections();
-beforeEach(async () => void (await connectedAnew()));
+const { connectedAnew, environment } = connections();
+beforeEach(async () => {
+  const ptk = await connectedAnew();
+  await ptk.publish('calls', { key: 'call-1', text: 'a', delayMs: 3_600_000 });
+});
 
 /**
  * Runs a command. If `answer` is given, the command runs as in a terminal, and gets that answer to
@@ -23,7 +25,7 @@ async function run(line: string, answer?: string) {
 }
 
 test.each(['status', 'doctor', 'dead-letters list --subscription typo'])(
-  'on an unused database, `%s --json` has its place and warnings in the JSON alone',
+  '`%s --json` has its place and an unknown name in the JSON alone',
   async (line) => {
     const { told, printed } = await run(`${line} --json`);
     expect(told).toEqual([]);
@@ -31,18 +33,15 @@ test.each(['status', 'doctor', 'dead-letters list --subscription typo'])(
       {
         place: { project: environment().GOOGLE_CLOUD_PROJECT },
         ...(line.includes('typo') && { unknown: { name: 'typo' } }),
-        ...(!onPostgres && { warnings: [expect.stringContaining('DATABASE_URL')] }),
       },
     ]);
   },
 );
 
 test('a look-up of a waiting message by its key warns in the JSON alone', async () => {
-  const ptk = await connected();
-  await ptk.publish('calls', { key: 'call-1', text: 'a', delayMs: 3_600_000 });
   const { told, printed } = await run('delay get call-1 --json');
   expect(told).toEqual([]);
-  expect(JSON.parse(printed.join()).warnings).toEqual([expect.stringContaining('key')]);
+  expect(JSON.parse(printed.join()).delay.warning).toContain('key');
 });
 
 test('with --json, a question follows the project and the warnings', async () => {

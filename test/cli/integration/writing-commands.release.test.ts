@@ -9,7 +9,6 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { commands, definitionOf } from '../../../src/cli/command-line/definitions.ts';
 import { runCli } from '../../../src/cli/program.ts';
 import { connect } from '../../../src/connect/connect.ts';
-import { consoleHandler } from '../../../src/console/console.ts';
 import { manualTime } from '../../../src/emulator/core/time.ts';
 import { type Emulator, startEmulator } from '../../../src/emulator/server.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
@@ -25,7 +24,6 @@ import { newProjectId } from '../../support/data/unique-names.ts';
 import {
   databaseEnvironment,
   databaseOptions,
-  onFirestore,
   onPostgres,
 } from '../../support/databases/database-under-test.ts';
 import {
@@ -35,9 +33,7 @@ import {
   testPool,
 } from '../../support/databases/postgres-schemas.ts';
 import { searchSize } from '../../support/runner/seed.ts';
-import { openNetwork } from '../../support/servers/network.ts';
 import { queueOf } from '../../support/setups/connected.ts';
-import { serve } from '../../support/setups/running-console.ts';
 import { useInterruptions } from '../support/interruption.ts';
 
 type Row = {
@@ -46,11 +42,7 @@ type Row = {
    * name.
    */
   readonly line: string;
-  /**
-   * The expected output on a database that was never used. `typo` is that for a mistyped name, and
-   * `again` that for a second run.
-   */
-  readonly empty: RegExp;
+  /** The expected output for a mistyped name. `again` is that for a second run. */
   readonly typo?: RegExp;
   readonly again: RegExp;
   /** The expected output if the name is the full path of a subscription in another project. */
@@ -59,8 +51,10 @@ type Row = {
   readonly asks?: RegExp;
   /** The command stores its request even for an unknown name. */
   readonly storesAhead?: true;
-  /** The output while Postgres is down, if it is not the usual error. */
-  readonly down?: RegExp;
+  /** It changes one message, so a script needs no `--yes`. */
+  readonly isSingle?: true;
+  /** Without `--yes`, a script gets a preview. */
+  readonly previews?: true;
   /** A read-only command line, and output that it prints only once the change has been made. */
   readonly effect?: readonly [line: string, output: RegExp];
   /**
@@ -86,17 +80,14 @@ type Row = {
   readonly needsReplay?: true;
 };
 
-const refused = /failed: .*holds no toolkit records/;
 const ofSubscription = { typo: /knows .*billing/, foreign: /failed: .*is not consumed/ };
 const ofStream = {
   takesLease: true as const,
-  empty: /known streams: none. A stream is known once a subscription has received/,
   typo: /known streams: blocked, done/,
 };
-const ofConsumer = { empty: /known consumers: none/, typo: /known consumers: .*billing/ };
-const ofDelay = { empty: /known delay ids: none/, typo: /known delay ids: later/ };
+const ofConsumer = { typo: /known consumers: .*billing/ };
+const ofDelay = { typo: /known delay ids: later/ };
 const ofLetters = {
-  empty: /known subscriptions: none/,
   typo: /known subscriptions: .*billing/,
   foreign: /failed: .*would select/,
   again: /No dead letter matches/,
@@ -110,13 +101,11 @@ const rows: readonly Row[] = [
   {
     line: 'subscriptions replay <billing> --from TIME',
     ...ofSubscription,
-    empty: refused,
     again: /now handles/,
     asks: /since then: 2. Streams: 2/,
   },
   {
     line: 'redrive --subscription <letters> --as accept-new --key dead',
-    empty: /"accepted":0/,
     typo: notFound,
     again: /"accepted":0/,
     readsCopies: true,
@@ -124,7 +113,6 @@ const rows: readonly Row[] = [
   },
   {
     line: 'dead-letters import --subscription <letters>',
-    empty: /Imported 0/,
     typo: notFound,
     again: /Imported 0/,
     effect: ['dead-letters list', /conflict/],
@@ -132,7 +120,6 @@ const rows: readonly Row[] = [
   {
     line: 'subscriptions pause <billing>',
     ...ofSubscription,
-    empty: /stored for workers that start/,
     again: /paused already/,
     effect: ['status', /^billing .*paused/m],
     storesAhead: true,
@@ -140,30 +127,27 @@ const rows: readonly Row[] = [
   {
     line: 'subscriptions resume <audit>',
     ...ofSubscription,
-    empty: /known subscriptions: none/,
     again: /was not paused/,
     effect: ['status', /^audit (?!.*paused)/m],
   },
   {
     line: 'subscriptions skip-lost <billing>',
     ...ofSubscription,
-    empty: refused,
     again: /now skip/,
     asks: /wait now: \d/,
   },
   {
     line: 'restored --seek TIME',
-    empty: refused,
     again: /0 resumed/,
     asks: /deliver again from .*: 3/,
   },
   {
     line: 'erase --key <dead>',
-    empty: refused,
     typo: /holds no body/,
     again: /holds no body/,
     effect: ['erase --key dead', /holds no body/],
     asks: /dead letters: 1/,
+    previews: true,
     storesAhead: true,
   },
   {
@@ -172,6 +156,7 @@ const rows: readonly Row[] = [
     again: /holds nothing/,
     effect: ['consumer remove billing', /holds nothing/],
     asks: /cursors: 2/,
+    previews: true,
   },
   { line: 'dead-letters retry --subscription <billing>', ...ofLetters },
   {
@@ -181,16 +166,13 @@ const rows: readonly Row[] = [
   },
   {
     line: 'message <retrying> --retry',
-    empty: /refused/,
     typo: /refused/,
     again: /requested/,
-    down: /refused: No consumer/,
   },
   {
     line: 'message --retry --cause CAUSE --consumer <mail>',
     ...ofConsumer,
     again: /No retrying message|of 1 message/,
-    down: /No retrying message/,
   },
   { line: 'streams resume <blocked>', ...ofStream, again: /exit 0/, effect: unblocked },
   {
@@ -205,6 +187,7 @@ const rows: readonly Row[] = [
     ...ofStream,
     again: /refused/,
     asks: /skip 1 message/,
+    isSingle: true,
     effect: skipped,
   },
   {
@@ -234,6 +217,7 @@ const rows: readonly Row[] = [
     ...ofDelay,
     again: /cancelled/,
     asks: /cancel 1 delayed/,
+    isSingle: true,
     effect: ['delay get later', /cancelled/],
     storesAhead: true,
   },
@@ -245,32 +229,26 @@ const rows: readonly Row[] = [
   },
   {
     line: 'delay repair',
-    empty: onPostgres ? /0 tasks recreated/ : /no service is registered/,
     again: /0 tasks recreated/,
     effect: ['delay status --json', /"lookedFor":1,"missing":0\}/],
     lacksTask: true,
   },
-  { line: 'relay --once', empty: /published 0/, again: /published 0/, takesLease: true },
+  { line: 'relay --once', again: /published 0/, takesLease: true },
   onPostgres
     ? {
         line: 'migrate',
-        down: /failed: .*ECONNREFUSED/,
-        empty: /up to date/,
         again: /up to date/,
         setsUp: true,
       }
     : {
         line: 'migrate --firestore',
-        empty: /was updated/,
         again: /up to date/,
-        down: /Firestore database/,
         stopsAt: /creating the TTL/,
         setsUp: true,
       },
   {
     line: 'subscriptions replay <audit> --cancel',
     ...ofSubscription,
-    empty: refused,
     again: /no replay of audit/,
     effect: ['subscriptions replay audit --cancel --dry-run', /no replay of audit/],
     needsReplay: true,
@@ -295,16 +273,11 @@ const others = [
 
 const interrupted = useInterruptions();
 let shared: Emulator;
-let down: { DATABASE_URL: string };
 const emulators: Emulator[] = [];
 const closers: (() => unknown)[] = [];
 beforeAll(async () => {
   shared = await startEmulator();
   emulators.push(shared);
-  const network = await openNetwork();
-  closers.push(() => network.close());
-  await network.cut();
-  down = { DATABASE_URL: `postgres://shop@127.0.0.1:${network.port}/shop` };
 });
 afterAll(async () => {
   await Promise.all(closers.map((close) => close()));
@@ -312,8 +285,7 @@ afterAll(async () => {
 });
 
 /**
- * Sets up the data of a stopped service, with something to do for every command. An unrelated
- * record is stored under the prefix `other-`.
+ * Sets up the data of a stopped service, with something to do for every command.
  */
 async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<Row> = {}) {
   const past = lacksTask && (await startEmulator({ time: manualTime(Date.now() - graceMs) }));
@@ -377,7 +349,6 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
     await tasks.close();
   }
   const db = new Firestore({ projectId, host: emulator.firestore.address, ssl: false });
-  await db.doc('other-ptk-dedup/a').set({});
   if (onPostgres) await migrateSchemaOf(`${projectId}-empty`);
   const publisher = new PubSub(pubsubSettings(projectId, emulator.pubsub.address));
   closers.push(
@@ -428,12 +399,12 @@ async function stoppedService({ readsCopies, needsReplay, lacksTask }: Partial<R
       };
       const prompt =
         answer === undefined ? undefined : async (question: string) => note(question) ?? answer;
-      const args =
-        `${line.replace('TIME', time).replace(/[<>]/g, '')} --project ${projectId}`.split(' ');
+      const args = line.replace('TIME', time).replace(/[<>]/g, '').split(' ');
+      if (line !== 'migrate' && line !== 'migrate --json') args.push('--project', projectId);
       const environment = {
         ...emulator.env,
         ...longProbe,
-        GOOGLE_CLOUD_PROJECT: 'unused',
+        GOOGLE_CLOUD_PROJECT: args.includes('--project') ? 'unused' : projectId,
         ...databaseEnvironment(projectId),
         ...variables,
       };
@@ -494,21 +465,14 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
       return text;
     };
     const { storesAhead = false } = row;
-    const onEmpty = await expectOutput(
-      'wrong database',
-      row.empty,
-      storesAhead && row.empty !== refused,
-      script,
-      unused('empty'),
-    );
-    expect.soft(onEmpty).toMatch(new RegExp(`^project ${projectId} .* database .*empty-?\n`));
-    await expectOutput(
-      'Postgres is down',
-      row.down ?? /Postgres database .*\nfailed: .*cannot be reached/,
-      false,
-      script,
-      { ...down, COLLECTION_PREFIX: 'other-' },
-    );
+    if (!row.setsUp)
+      await expectOutput(
+        'wrong database',
+        new RegExp(`^project ${projectId} .* database .*empty-?\nfailed: .*no toolkit records`),
+        false,
+        script,
+        unused('empty'),
+      );
     if (row.typo) {
       await expectOutput('mistyped name', row.typo, storesAhead, script.replace('>', 'x'));
       await expectOutput(
@@ -522,6 +486,10 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     if (row.asks) {
       const declined = await expectOutput('declined', row.asks, false, line, {}, '');
       expect.soft(declined).toMatch(/Continue.*\nNothing was changed.\nexit 1$/);
+      if (!row.isSingle) {
+        const piped = await expectOutput('no terminal', row.asks, false, line);
+        expect.soft(piped).toMatch(row.previews ? /Add --yes.*\nexit 0$/ : /failed: .*add --yes/);
+      }
     }
     const expectEffect = async (what: string, isExpected: boolean) => {
       if (!row.effect) return;
@@ -545,7 +513,9 @@ describe.concurrent('a command survives mistakes, an interruption and a second r
     expect.soft(json, 'after the interruption').toContain(`"place":{"project":"${projectId}"`);
     expect.soft(json, 'both outputs are JSON').toMatch(/^(\{.*\n)+exit \d$/);
     await expectEffect('after the interruption', true);
-    expect.soft(await run(script, variables), 'second run').toMatch(row.again);
+    expect
+      .soft(await run(row.isSingle ? line : script, variables), 'second run')
+      .toMatch(row.again);
     await expectEffect('second run', true);
   });
 });
@@ -563,31 +533,3 @@ test('code is refused with the known names for a mistyped name', async () => {
     await expect(call()).rejects.toThrow(/biling; known .*billing/);
   expect(await ptk.deadLetters.discard({ subscription: 'billing', key: 'none' })).toBe(0);
 });
-
-// Firestore only: commands can fall back from Postgres to Firestore, but not the other way.
-if (onFirestore)
-  test('while Postgres is down, commands and the console change only what Firestore knows', async () => {
-    const { projectId, run } = await stoppedService();
-    for (const line of [
-      'streams resume blocked',
-      'delay cancel later',
-      'delay repair',
-      'relay --once',
-      'relay --once',
-    ])
-      expect.soft(await run(line, down)).toMatch(/exit 0$/);
-    const environment = { ...shared.env, ...longProbe, ...down, GOOGLE_CLOUD_PROJECT: projectId };
-    const url = await serve(consoleHandler({ environment, log: silentLog }));
-    const post = async (form: string) =>
-      (
-        await fetch(url, {
-          method: 'POST',
-          headers: { 'sec-fetch-site': 'same-origin' },
-          body: new URLSearchParams(form),
-        })
-      ).text();
-    const refusal = 'Firestore does not know this name';
-    expect(await post('action=letters.import&subscription=letters')).toContain(refusal);
-    expect(await post('action=fifo.reset&consumer=billing&stream=other')).toContain(refusal);
-    expect(await post('action=fifo.reset&consumer=billing&stream=done')).not.toContain(refusal);
-  });

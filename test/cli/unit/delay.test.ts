@@ -24,7 +24,7 @@ describe('pubsub-toolkit delay, before any network call', () => {
     [['status', '--hours', '0'], '--hours is "0"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '169'], '--hours is "169"; it must be a whole number from 1 to 168'],
     [['status', '--hours', '1.5'], '--hours is "1.5"; it must be'],
-    [['status', '--hours', ''], '--hours is ""; it must be'],
+    [['status', '--hours', ''], '--hours is empty'],
     [['status', '--at', 'noon'], "unknown option '--at'"],
     [['repair', '--state', 'fired'], "unknown option '--state'"],
     [['repair', '--force'], "unknown option '--force'"],
@@ -56,12 +56,8 @@ describe('pubsub-toolkit delay, before any network call', () => {
   });
 
   test.each<[Record<string, string>, string]>([
-    [{}, 'GOOGLE_CLOUD_PROJECT is not set; the delay command needs it'],
+    [{}, 'GOOGLE_CLOUD_PROJECT is not set; set it, or pass --project'],
     [{ ...project, TASK_QUEUES: 'q' }, 'TASK_QUEUES is "q", which has an invalid format'],
-    [
-      { ...project, TASK_QUEUES: queue, DELAY_STORE_TIMEOUT_MS: '1' },
-      'DELAY_STORE_TIMEOUT_MS is "1"; it must be a whole number from 100',
-    ],
   ])('status with %j is refused: %s', async (environment, sentence) => {
     await expect(runCli(['delay', 'status'], environment, () => {})).rejects.toThrow(sentence);
   });

@@ -11,7 +11,6 @@ test.each([
   ['resume s --all', 'either a stream or --all'],
   ['resume s --dry-run', '--dry-run needs --all or --cause'],
   ['resume --all --force', '--force takes over one stream'],
-  ['resume --cause=', 'the id of a cause'],
   ['skip --all --cause timeout', 'the id of a cause'],
   ['skip --all --number 2', '--number is for one stream'],
 ])('streams %s is rejected', (line, why) => {

@@ -2,7 +2,9 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type CommandDefinition, commands } from '../../../src/cli/command-line/definitions.ts';
 import { failureOf, UsageError } from '../../../src/cli/command-line/failure.ts';
+import { located } from '../../../src/cli/command-line/location.ts';
 import { parseCommandLine, verbFirst } from '../../../src/cli/parser.ts';
+import { runCli } from '../../../src/cli/program.ts';
 import { malformed, ToolkitError } from '../../../src/shared/core/errors.ts';
 
 /** Every command and subcommand, with its name as typed on the command line. */
@@ -57,9 +59,54 @@ describe('arguments', () => {
     ['dead-letters discard a b', "too many arguments for 'discard'"],
     ['emulator env s', "too many arguments for 'env'"],
     ['emulator s', 'the only subcommand is env'],
+    ['restored --seek --seek 2026-01-31T09:00:00Z', '--seek is given more than once'],
+    ['emulator env --data-dir d --pubsub-port 1', "cannot be used with option '--pubsub-port"],
+    ['migrate --print --database-url postgres://db', "cannot be used with option '--database-url"],
+    ['migrate --firestore --print --project p', "cannot be used with option '--project"],
+    ['plan --show-prices --delay-mode ledger', "cannot be used with option '--delay-mode"],
   ])('%s is a usage error: %s', (line, why) => {
     expect(() => parse(line)).toThrow(
       expect.objectContaining({ code: 'USAGE', message: expect.stringContaining(why) }),
+    );
+  });
+
+  test.each(all.filter(([, { needsVerb }]) => !needsVerb))(
+    '%s refuses every empty value, and a second value unless the flag is a list',
+    (name, { flags, operands = '' }) => {
+      const words = `${name}${operands.startsWith('<') ? ' x' : ''}`;
+      for (const [flag, { type, multiple }] of Object.entries(flags)) {
+        if (type === 'boolean') continue;
+        expect(() => parse(`${words} --${flag}=`)).toThrow(`--${flag} is empty`);
+        const twice = () => parse(`${words} --${flag} a --${flag}=b`)?.flags;
+        if (multiple) expect(twice()).toHaveProperty(flag, ['a', 'b']);
+        else expect(twice).toThrow(`--${flag} is given more than once`);
+      }
+    },
+  );
+
+  test.each([
+    ['redrive --list --topic orders', '--topic needs --as accept-new'],
+    ['redrive --as keep-old --topic orders', '--topic needs --as accept-new'],
+    ['redrive --list --consumer billing', '--consumer selects no dead letters'],
+    ['redrive --list --store firestore --database-schema a', 'omit --store firestore'],
+    ['erase --key a --stream b', 'either one --key or one --stream'],
+    ['migrate --project p', '--project needs --firestore'],
+    ['plan --rate 1 --delay ledger --delay-mode handler-less', 'it must be a time'],
+  ])('%s has a flag without effect, and is refused: %s', async (line, why) => {
+    await expect(runCli(line.split(' '), {}, () => {})).rejects.toMatchObject({
+      code: 'USAGE',
+      message: expect.stringContaining(why),
+    });
+  });
+
+  test.each([
+    ['migrate', 'migrate --database-url URL --database-schema s'],
+    ['migrate --print', 'migrate --database-schema s --print'],
+    ['relay --once', 'relay --project p --database-url URL --database-schema s --once'],
+  ])('the advice `%s` gets only the flags that it takes', (words, expected) => {
+    const flags = ['--project p', '--database-url URL', '--database-schema s'];
+    expect(located(`npx pubsub-toolkit ${words}`, { flags })).toBe(
+      `npx pubsub-toolkit ${expected}`,
     );
   });
 
@@ -80,7 +127,7 @@ describe('arguments', () => {
       'redrive --key a --key=-b',
       { key: ['a', '-b'], source: [], 'dry-run': false, topic: undefined },
     ],
-    ['console --port 1 --port=2', { port: '2', host: '127.0.0.1', 'no-payloads': false }],
+    ['console --port 2 --port=2', { port: '2', host: '127.0.0.1', 'no-payloads': false }],
     ['console --no-payloads', { 'no-payloads': true }],
     ['plan --order --delay 5s --rate -5', { order: 'outbox', delay: '5s', rate: '-5' }],
     ['streams --consumer c status --json -- --to', { consumer: 'c', json: true, to: undefined }],

@@ -1,8 +1,10 @@
 import { expect, onTestFinished, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
+import { connect } from '../../../src/connect/connect.ts';
 import { openToolkit } from '../../../src/connect/open.ts';
 import { startEmulator } from '../../../src/entry/emulator.ts';
 import type { Environment } from '../../../src/shared/core/options.ts';
+import { silentLog } from '../../../src/testing/doubles.ts';
 import { freePort } from '../../../tools/scripts/servers/processes.ts';
 import { hangMs } from '../../support/time/until.ts';
 
@@ -51,6 +53,8 @@ test('status reports the database if only Pub/Sub is missing, and suggests no im
   const { PUBSUB_EMULATOR_HOST, GOOGLE_CLOUD_PROJECT } = (await stoppedEmulator()).environment;
   const running = await startEmulator();
   onTestFinished(() => running.close());
+  const ptk = await connect({ projectId: GOOGLE_CLOUD_PROJECT, emulator: running, log: silentLog });
+  await ptk.publish('signups', { key: 'user-1', json: {} }).finally(ptk.close);
   const lines: string[] = [];
   const environment = { ...running.env, PUBSUB_EMULATOR_HOST, GOOGLE_CLOUD_PROJECT };
   await runCli(['status'], environment, (line) => void lines.push(line));

@@ -115,7 +115,7 @@ test('the first message of a stream can be skipped before the consumer has a cur
   expect(handled).toEqual(['2', '3']);
 });
 
-test('a skip warns if a replay is still rewinding the stream', async () => {
+test('a skip is refused while a replay is still rewinding the stream', async () => {
   const { ptk, publish, failing, says, click } = await started({ retry: { attempts: 1 } });
   failing.add('2');
   await publish(1, 2);
@@ -128,7 +128,7 @@ test('a skip warns if a replay is still rewinding the stream', async () => {
   });
   await says('Sequence number 2 failed');
   expect(await click('Skip message 2')).toMatch(
-    /^Sequence number 2 was skipped\. Warning: a replay .* before sequence number 2; repeat the replay/,
+    /^Nothing was changed: a replay is still rewinding .* before sequence number 2/,
   );
 });
 

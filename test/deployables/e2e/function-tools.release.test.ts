@@ -108,7 +108,7 @@ test("a redrive runs a function's refused message as a retry, and its copy stays
   // Without sweeps, nothing would run the retry.
   await sweep();
   const redrive = (...flags: string[]) =>
-    command('redrive', '--subscription', letters, '--as', 'accept-new', ...flags);
+    command('redrive', '--subscription', letters, '--as', 'accept-new', '--yes', ...flags);
   await expect.poll(async () => (await redrive('--dry-run'))[1]).toContain('as a retry');
   const [, output] = await redrive();
   expect(output).toMatch(/as a retry in billing.*"accepted":1,"kept":0,"left":0/s);

@@ -363,8 +363,8 @@ describe('the commands', () => {
     mend();
     emulator().faults.add({ kind: 'empty-pull', times: 4 });
     const both = await Promise.all([
-      command('redrive --as accept-new'),
-      command('redrive --as accept-new'),
+      command('redrive --as accept-new --yes'),
+      command('redrive --as accept-new --yes'),
     ]);
     expect(both.reduce((sum, { last }) => sum + last().redrive.accepted, 0)).toBe(4);
     await expect
@@ -377,7 +377,7 @@ describe('the commands', () => {
     const { ptk, got, mend } = await afterOutage(['a', 'b']);
     mend();
     const keepOld = async (flags: string) =>
-      (await command(`redrive --as keep-old ${flags}`.trim())).last().redrive;
+      (await command(`redrive --as keep-old --yes ${flags}`.trim())).last().redrive;
     expect(await keepOld('')).toEqual({ accepted: 0, kept: 0, left: 2 });
     expect([await keepOld('--key a'), await keysOf(ptk)]).toMatchObject([{ dropped: 1 }, ['b']]);
     expect(await keepOld('--reason attempts')).toMatchObject({ dropped: 1, left: 0 });
@@ -390,7 +390,7 @@ describe('the commands', () => {
       filter: 'attributes.kind = "refund"',
     });
     const { last } = await command(
-      'redrive --subscription of-refunds --as keep-old --reason attempts',
+      'redrive --subscription of-refunds --as keep-old --reason attempts --yes',
     );
     expect([last().redrive, await keysOf(ptk)]).toEqual([{ accepted: 0, kept: 0, left: 0 }, ['a']]);
   });
@@ -493,7 +493,7 @@ describe('the commands', () => {
     expect((await command('redrive --list --limit 1')).last()).toEqual({
       redrive: { accepted: 0, kept: 0, left: 1 },
     });
-    const { code, last } = await command('redrive --as accept-new');
+    const { code, last } = await command('redrive --as accept-new --yes');
     expect([code, last().redrive.mayHideLetters]).toEqual([1, true]);
   });
 });

@@ -94,6 +94,7 @@ test('redrive lists a message that Pub/Sub dead-lettered, and runs it once after
 
   isWell = true;
   const lines = await runRedrive(
+    '--yes',
     '--as',
     'accept-new',
     '--reason',

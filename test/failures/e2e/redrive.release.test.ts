@@ -98,6 +98,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
   const [, row, counts] = await asked(
     '--subscription',
     dead,
+    '--yes',
     '--as',
     'accept-new',
     '--dry-run',
@@ -110,6 +111,7 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
   const [code, out, errors] = await command(
     '--subscription',
     subscription,
+    '--yes',
     '--as',
     'accept-new',
     ...limitOne,
@@ -128,9 +130,9 @@ test('redrive --as accept-new runs the conflicting message once, and a copy of t
 
 test('redrive --as keep-old drops the dead letter, and nothing runs', async () => {
   const { ran, dead, publish } = await withConflict('kept');
-  expect((await asked('--subscription', dead, '--as', 'keep-old', ...limitOne)).at(-1)).toBe(
-    '{"redrive":{"accepted":0,"kept":1,"left":0}}',
-  );
+  expect(
+    (await asked('--subscription', dead, '--as', 'keep-old', '--yes', ...limitOne)).at(-1),
+  ).toBe('{"redrive":{"accepted":0,"kept":1,"left":0}}');
   await emulator.untilEmpty(projectId, 'kept-in', dead);
   expect([await publish('old payload'), await publish('new payload')]).toEqual([
     'duplicate',
@@ -156,7 +158,7 @@ test('redrive nacks unselected dead letters at once', async () => {
 test.each<[string[], RegExp]>([
   [
     ['--subscription=', '--as', 'keep-old'],
-    /^--subscription is empty; name the dead-letter subscription, or omit the flag$/,
+    /^--subscription is empty; give it a value, or omit it$/,
   ],
   [['--subscription', 'x', '--list'], /^--subscription is "x"; a subscription name has 3 to 255 /],
   [['--subscription', 'dead'], /^--as is missing; it must be accept-new or keep-old$/],
@@ -166,7 +168,7 @@ test.each<[string[], RegExp]>([
     /^--limit is "0"; it must be a whole number from 1 to 999999999$/,
   ],
   [
-    ['--subscription', 'dead', '--as', 'keep-old', '--topic', 'a b'],
+    ['--subscription', 'dead', '--as', 'accept-new', '--topic', 'a b'],
     /^--topic is "a b", which is not a valid topic name$/,
   ],
   [
@@ -183,7 +185,13 @@ test.each<[string[], RegExp]>([
 });
 
 test('redrive reports a missing subscription and exits with 2', async () => {
-  const [code, out, errors] = await command('--subscription', 'no-such', '--as', 'keep-old');
+  const [code, out, errors] = await command(
+    '--subscription',
+    'no-such',
+    '--as',
+    'keep-old',
+    '--yes',
+  );
   expect([code, out]).toEqual([2, '']);
   expect(errors).toMatch(
     /^project .*\npubsub-toolkit redrive: cannot pull dead letters from projects\/ptk-redrive\/subscriptions\/no-such: 5 NOT_FOUND: .*\n$/,

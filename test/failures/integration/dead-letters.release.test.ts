@@ -192,6 +192,7 @@ describe('a dead letter', () => {
       invocationOf('redrive', [
         '--subscription',
         'dead-letters',
+        '--yes',
         '--as',
         'accept-new',
         '--key',

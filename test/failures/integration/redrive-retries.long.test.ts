@@ -5,8 +5,8 @@ import { lockDeadLetter } from '../../../src/operator/dead-letters/changes.ts';
 import { importDeadLetters } from '../../../src/operator/dead-letters/import.ts';
 import type { RedriveRequest } from '../../../src/operator/dead-letters/run-redrive.ts';
 import { operatorOf } from '../../../src/operator/operator.ts';
-import { choosePostgres } from '../../../src/runtime/choose-database.ts';
 import { configOf } from '../../../src/runtime/config/config.ts';
+import { decideDatabase } from '../../../src/runtime/config/decide-database.ts';
 import {
   deadLetterPartsOf,
   letterStorePartsOf,
@@ -37,7 +37,7 @@ async function shop(delivery: 'subscribe' | 'receive' = 'subscribe') {
     { topic: 'orders' },
   );
   await ptk.pubsub.createSubscription('orders', 'mail');
-  const postgres = await choosePostgres(environment(), {}, silentLog);
+  const postgres = decideDatabase(environment());
   const runtime = openRuntime(configOf('redrive', environment(), { postgres }), { log: silentLog });
   onTestFinished(() => runtime.close());
   await expect.poll(async () => (await runtime.registry()).subscriptions).toHaveLength(1);

@@ -31,7 +31,14 @@ test('a dead letter that was never handled is dropped by redrive --as keep-old o
   await expect.poll(() => backlog('payments')).toBe(0);
   const keepOld = (...filter: string[]) =>
     runRedrive(
-      invocationOf('redrive', ['--subscription', 'dead-letters', '--as', 'keep-old', ...filter]),
+      invocationOf('redrive', [
+        '--subscription',
+        'dead-letters',
+        '--as',
+        'keep-old',
+        '--yes',
+        ...filter,
+      ]),
       environment(),
       () => {},
     );

@@ -10,7 +10,14 @@ export async function acceptNew(
 ): Promise<string> {
   const lines: string[] = [];
   await runRedrive(
-    invocationOf('redrive', ['--subscription', subscription, '--as', 'accept-new', ...flags]),
+    invocationOf('redrive', [
+      '--subscription',
+      subscription,
+      '--as',
+      'accept-new',
+      '--yes',
+      ...flags,
+    ]),
     environment,
     (line) => lines.push(line),
   );

@@ -19,7 +19,7 @@ import {
   planBulk,
 } from '../../../src/operator/streams/decide-bulk.ts';
 import { type Failure, ToolkitError } from '../../../src/shared/core/errors.ts';
-import type { Blocked } from '../../../src/shared/fifo/cursor.ts';
+import { type Blocked, cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { FifoStore } from '../../../src/shared/fifo/store.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { context, fifoProcesses, numbered } from '../../support/setups/memory-fifo-processes.ts';
@@ -227,6 +227,24 @@ describe('a bulk run', () => {
     await step('resume');
     expect(await step('skip')).toEqual(counts({ changed: 1 }));
     expect(letters()).toEqual(['s0/1', 's0/2', 's0/3']);
+  });
+
+  test('skips in a stream that a replay is rewinding only with force, as does a single skip', async () => {
+    const { store, plan, run, commands, letters } = await outage(2);
+    for (const key of ['s0', 's1'].map((stream) => cursorKeyOf('c', stream))) {
+      const { record, version } = (await store.get(key)) ?? expect.unreachable();
+      const replay = { atMs: 1, last: 0, isFinal: false };
+      const rewind = { epoch: record.epoch, round: 0, last: 2, skipped: [] };
+      await store.put(key, { ...record, rev: record.rev + 1, replay, rewind }, version, 'forever');
+    }
+    expect(await commands().skip('s0', 1)).toMatchObject({
+      reason: expect.stringContaining('replay is still rewinding'),
+    });
+    expect(await run(await plan('skip'))).toEqual(counts({ held: 2 }));
+    expect(letters()).toEqual([]);
+    await commands().skip('s0', 1, { force: true });
+    expect(await run(await plan('skip'), { force: true })).toEqual(counts({ changed: 1 }));
+    expect(letters()).toEqual(['s0/1', 's1/1']);
   });
 
   test('waits out the lease of a killed command, and never takes a longer one', async () => {

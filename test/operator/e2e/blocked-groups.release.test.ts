@@ -73,10 +73,13 @@ describe.each(['subscribe', 'receive'] as const)('with %s', (way) => {
     ]);
     expect(await json(`streams resume --cause ${down}`)).toMatchObject({ selected: 3, changed: 3 });
     await expect.poll(() => service.handled).toHaveLength(6);
-    const skips = await Promise.all([json('streams skip --all'), json('streams skip --all')]);
+    const skips = await Promise.all([
+      json('streams skip --yes --all'),
+      json('streams skip --yes --all'),
+    ]);
     expect(skips[0].changed + skips[1].changed).toBe(2);
     await expect.poll(() => service.handled.slice(6).sort()).toEqual(['bad-0 2', 'bad-1 2']);
-    expect(await cli('streams skip --all')).toEqual({
+    expect(await cli('streams skip --yes --all')).toEqual({
       code: 0,
       lines: ['No blocked stream matches.'],
     });
@@ -147,17 +150,17 @@ test('a skip for several consumers is rejected', async () => {
     await ptk.subscribe(name, () => Promise.reject(new Error('down')), options);
   await ptk.publish('orders', { stream: 's', text: 'a' });
   await expect.poll(() => ptk.streams.blocked()).toHaveLength(2);
-  await expect(cli('streams skip --all')).rejects.toThrow('(crm, mail): pass --consumer');
-  expect(await json('streams skip --all --consumer mail')).toMatchObject({ changed: 1 });
+  await expect(cli('streams skip --yes --all')).rejects.toThrow('(crm, mail): pass --consumer');
+  expect(await json('streams skip --yes --all --consumer mail')).toMatchObject({ changed: 1 });
   expect(await ptk.streams.blocked()).toMatchObject([{ consumer: 'crm' }]);
 });
 
 test('a stream that fails is named, and the exit code is 1', async () => {
   await block(await connectedAnew());
-  const { code, lines } = await cli('streams skip --all --dead-letter-topic absent');
+  const { code, lines } = await cli('streams skip --yes --all --dead-letter-topic absent');
   expect([code, lines.at(-2)]).toEqual([1, 'Failed for 5 streams.']);
   expect(lines).toContainEqual(expect.stringMatching(/^bad-1, consumer crm: failed: .*absent/));
-  expect(await json('streams skip --all')).toMatchObject({ changed: 5 });
+  expect(await json('streams skip --yes --all')).toMatchObject({ changed: 5 });
 });
 
 test('a command that gets SIGINT ends with a summary, and can be repeated', async () => {
@@ -289,7 +292,7 @@ test("commands accept a subscription's name for its consumer", async () => {
       expect(await text(`${command} ${flag} crm`)).toContain('streams resume --consumer billing s');
   await expect(cli('streams blocked --subscription crn')).rejects.toThrow('known: crm');
   await expect(cli('status --subscription crm --consumer mail')).rejects.toThrow('not both');
-  expect(await json('streams skip --all --consumer crm')).toMatchObject({ changed: 1 });
+  expect(await json('streams skip --yes --all --consumer crm')).toMatchObject({ changed: 1 });
   expect(await text('dead-letters list --consumer crm --json')).toContain('"key":"k"');
   expect(await text('consumer remove crm')).toContain('the records of consumer billing');
   expect(await text('consumer remove crm --force --yes')).toContain('nothing of consumer crm');

@@ -4,7 +4,7 @@
  */
 
 import { Firestore } from '@google-cloud/firestore';
-import { expect, inject, onTestFinished, test, vi } from 'vitest';
+import { expect, inject, onTestFinished, test } from 'vitest';
 import { runCli } from '../../../src/cli/program.ts';
 import type { ConnectOptions, Toolkit } from '../../../src/connect/api.ts';
 import { deadLetter } from '../../../src/entry/index.ts';
@@ -143,19 +143,12 @@ if (onPostgres) {
     expect(backlogOf(stage)).toEqual(['later', 'ordered', 'plain']);
   });
 
-  test('a command that publishes warns if it takes the project from the database', async () => {
-    const { environment } = await stoppedProduction();
-    const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
-    onTestFinished(() => write.mockRestore());
-    await runCli(['relay', '--once'], { ...environment, GOOGLE_CLOUD_PROJECT: '' }, () => {});
-    expect(write.mock.calls.join()).toContain('was taken from the database');
-  });
-
-  test('restored --seek in a script does not take the project from the database', async () => {
-    const { environment } = await stoppedProduction();
+  test('a command does not take the project from the database', async () => {
+    const stage = await stoppedProduction();
     await expect(
-      runCli(['restored', '--seek'], { ...environment, GOOGLE_CLOUD_PROJECT: '' }, () => {}),
+      runCli(['relay', '--once'], { ...stage.environment, GOOGLE_CLOUD_PROJECT: '' }, () => {}),
     ).rejects.toThrow('pass --project');
+    expect(backlogOf(stage)).toEqual([]);
   });
 }
 
@@ -170,7 +163,7 @@ test('after restored --seek, a dead letter runs only if it is retried or publish
   await ptk.settled();
   await ptk.close();
   await stage.catchUp();
-  await stage.cli('restored', '--seek');
+  await stage.cli('restored', '--yes', '--seek');
   expect(backlogOf(stage)).toEqual(['resent', 'retried']);
 
   const restarted = await stage.service();
@@ -204,13 +197,15 @@ test('restored --seek refuses a time after the backup, and needs no time', async
   const tooLate = new Date(stage.time.nowMs()).toISOString();
   await stage.catchUp();
 
-  await expect(stage.cli('restored', '--seek', tooLate)).rejects.toThrow('after the backup');
+  await expect(stage.cli('restored', '--yes', '--seek', tooLate)).rejects.toThrow(
+    'after the backup',
+  );
   expect(backlogOf(stage)).toEqual([]);
-  expect(await stage.cli('restored', '--seek', whileStopped)).toEqual({
+  expect(await stage.cli('restored', '--yes', '--seek', whileStopped)).toEqual({
     code: 0,
     text: expect.stringContaining('may be after the backup'),
   });
-  expect(await stage.cli('restored', '--seek')).toEqual({
+  expect(await stage.cli('restored', '--yes', '--seek')).toEqual({
     code: 0,
     text: expect.stringContaining('Earlier messages are not covered'),
   });

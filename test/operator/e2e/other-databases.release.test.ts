@@ -5,7 +5,6 @@
 
 import { expect, test } from 'vitest';
 import { seekCommandFor } from '../../../src/cli/doctor/fixes.ts';
-import { runCli } from '../../../src/cli/program.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { cloudTasksClient } from '../../../src/shared/backends/google/tasks-client.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
@@ -249,7 +248,7 @@ test('restored --seek seeks every subscription, and fails for one that retains n
   const { stage, billing, backupTime, backlog } = await stageForSeek();
   await billing.close();
   await stage.catchUp();
-  const { code, text } = await stage.cli('restored', '--seek', backupTime);
+  const { code, text } = await stage.cli('restored', '--yes', '--seek', backupTime);
   expect(backlog()).toEqual(['after']);
   expect(text).toMatch(
     /audit: the seek failed: .*retain acked messages.*billing: delivers again from /s,
@@ -267,16 +266,18 @@ test('restored --seek never acks a message that is still waiting', async () => {
   await billing.close();
   await publisher.publish('orders', { key: 'waiting', text: 'waiting' });
   await stage.catchUp();
-  await stage.cli('restored', '--seek', new Date(Date.now() - minute).toISOString());
+  await stage.cli('restored', '--yes', '--seek', new Date(Date.now() - minute).toISOString());
   expect(backlog()).toContain('waiting');
 });
 
 test('restored --seek rejects a wrong time, and says when it finds no subscription', async () => {
   const stage = await openStage(minute);
   await publish(await stage.start(), 'placed');
-  await expect(stage.cli('restored', '--seek', 'yesterday')).rejects.toThrow('--seek is');
-  await expect(stage.cli('restored', '--seek', '2999-01-01T00:00:00Z')).rejects.toThrow('future');
-  expect(await stage.cli('restored', '--seek', new Date().toISOString())).toEqual({
+  await expect(stage.cli('restored', '--yes', '--seek', 'yesterday')).rejects.toThrow('--seek is');
+  await expect(stage.cli('restored', '--yes', '--seek', '2999-01-01T00:00:00Z')).rejects.toThrow(
+    'future',
+  );
+  expect(await stage.cli('restored', '--yes', '--seek', new Date().toISOString())).toEqual({
     code: 0,
     text: expect.stringContaining('No subscription is registered in this database'),
   });
@@ -302,20 +303,6 @@ test('doctor prints one command for the streams that an outage blocked with diff
   await stage.run(commands[0] ?? '');
   const effects = () => stage.catchUp().then(() => stage.effects.toSorted());
   await expect.poll(effects).toEqual(['a', 'b', 'range']);
-});
-
-test('restored does not fall back to Firestore if DATABASE_URL cannot be used', async () => {
-  const { projectId, emulator } = await openStage(minute);
-  const environment = {
-    GOOGLE_CLOUD_PROJECT: projectId,
-    FIRESTORE_EMULATOR_HOST: emulator.firestore.address,
-    PUBSUB_EMULATOR_HOST: emulator.pubsub.address,
-    CLOUD_TASKS_EMULATOR_HOST: emulator.tasks.address,
-    DATABASE_URL: 'postgress://localhost/shop',
-  };
-  await expect(runCli(['restored'], environment, () => {})).rejects.toThrow(
-    'no restore was recorded',
-  );
 });
 
 test('the seek that restored prints is a gcloud command outside an emulator', () => {

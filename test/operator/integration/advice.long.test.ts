@@ -8,6 +8,7 @@ import { deadLetter } from '../../../src/entry/index.ts';
 import { pubsubPublisher } from '../../../src/entry/pubsub.ts';
 import { fetchPage } from '../../support/clients/plain-page.ts';
 import { collected } from '../../support/data/collected.ts';
+import { confirmed } from '../../support/data/confirmed.ts';
 import { onFirestore } from '../../support/databases/database-under-test.ts';
 import { storedIn } from '../../support/databases/stored-rows.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
@@ -57,7 +58,7 @@ function commandIn({ text }: { readonly text: string }, label?: string): string 
 }
 
 async function paste(command: string) {
-  const result = await run(wordsOf(command));
+  const result = await run(wordsOf(confirmed(command)));
   expect(result).toMatchObject({ code: 0 });
   return result;
 }

@@ -1,7 +1,6 @@
 import { expect, test } from 'vitest';
 import {
   type DatabaseFlags,
-  type DatabaseProbe,
   decideDatabase,
   explicitPostgresOf,
   publicUrlOf,
@@ -13,51 +12,28 @@ const url = 'postgres://shop:s3cret@127.0.0.1/shop';
 const DATABASE_URL = url;
 const schema = 'pubsub_toolkit';
 
-test.each<[Environment, DatabaseFlags, DatabaseProbe | undefined, boolean]>([
-  [{ DATABASE_URL }, {}, undefined, true],
-  [{ DATABASE_URL: ` "${url}" `, STORE: 'redis' }, {}, 'schema', true],
-  [{ DATABASE_URL, STORE: ' Postgres', FIRESTORE_DATABASE: 'x' }, {}, 'no schema', false],
-  [
-    { DATABASE_URL: 'mysql://x', STORE: 'firestore', FIRESTORE_DATABASE: 'x' },
-    { url },
-    'no driver',
-    false,
-  ],
-])('%j with %j means Postgres', (environment, flags, look, isImplied) => {
-  expect(decideDatabase(readEnvironment(environment), flags, look)).toEqual({
-    database: 'postgres',
-    address: { url, schema },
-    isImplied,
-  });
+test.each<[Environment, DatabaseFlags]>([
+  [{ DATABASE_URL }, {}],
+  [{ DATABASE_URL, FIRESTORE_DATABASE: 'x' }, {}],
+  [{ DATABASE_URL: ` "${url}" `, STORE: 'redis' }, {}],
+  [{ DATABASE_URL, STORE: ' Postgres' }, {}],
+  [{ DATABASE_URL: 'mysql://x', STORE: 'firestore' }, { url }],
+])('%j with %j means Postgres', (environment, flags) => {
+  expect(decideDatabase(readEnvironment(environment), flags)).toEqual({ url, schema });
 });
 
 test('--database-schema overrides DATABASE_SCHEMA and selects Postgres', () => {
   const environment = { DATABASE_URL, DATABASE_SCHEMA: 'a' };
-  expect(decideDatabase(environment)).toMatchObject({ address: { schema: 'a' } });
-  expect(decideDatabase(environment, { schema: 'b' }, 'no schema')).toMatchObject({
-    address: { schema: 'b' },
-    isImplied: false,
-  });
+  expect(decideDatabase(environment)?.schema).toBe('a');
+  expect(decideDatabase({ ...environment, STORE: 'firestore' }, { schema: 'b' })?.schema).toBe('b');
 });
 
-test.each<Environment>([{}, { DATABASE_URL: '' }, { DATABASE_URL, STORE: 'firestore' }])(
-  '%j means Firestore',
-  (environment) => {
-    expect(decideDatabase(environment)).toEqual({ database: 'firestore' });
-  },
-);
-
-test.each<[Environment, DatabaseProbe | undefined, string]>([
-  [{ DATABASE_URL: 'mysql://shop:s3cret@127.0.0.1/shop' }, undefined, 'begins with postgres://'],
-  [{ DATABASE_URL, FIRESTORE_DATABASE: 'x' }, undefined, 'set STORE=postgres'],
-  [{ DATABASE_URL }, 'no schema', 'pubsub-toolkit migrate'],
-  [{ DATABASE_URL, DATABASE_SCHEMA: 'public' }, undefined, 'pass --database-schema'],
-  [{ DATABASE_URL }, 'no driver', 'npm install pg'],
-  [{ DATABASE_URL, STORE: 'redis' }, 'no schema', 'unset DATABASE_URL'],
-])('%j with %s means Firestore, with a warning', (environment, look, fix) => {
-  const choice = decideDatabase(environment, {}, look);
-  expect(choice).toEqual({ database: 'firestore', warning: expect.stringContaining(fix) });
-  expect(JSON.stringify(choice)).not.toContain('s3cret');
+test.each<Environment>([
+  {},
+  { DATABASE_URL: '' },
+  { DATABASE_URL: 'mysql://x', STORE: 'firestore' },
+])('%j means Firestore', (environment) => {
+  expect(decideDatabase(environment)).toBeUndefined();
 });
 
 test.each<[Environment, DatabaseFlags, RegExp]>([
@@ -67,6 +43,16 @@ test.each<[Environment, DatabaseFlags, RegExp]>([
     { STORE: 'postgres', DATABASE_URL: 'mysql://a:s3cret@b' },
     {},
     /^DATABASE_URL is not a Postgres URL; [^@]*$/,
+  ],
+  [
+    { DATABASE_URL: 'mysql://a:s3cret@b' },
+    {},
+    /^DATABASE_URL is not a Postgres URL; [^@]* Firestore, set STORE=firestore$/,
+  ],
+  [
+    { DATABASE_URL, DATABASE_SCHEMA: 'public', STORE: 'redis' },
+    {},
+    /^DATABASE_SCHEMA is "public"; .* Firestore, unset DATABASE_URL$/,
   ],
   [{ DATABASE_SCHEMA: 'public' }, { url }, /^DATABASE_SCHEMA is "public"; it must be up to 63/],
   [{ DATABASE_URL }, { schema: 'a"b' }, /^--database-schema is /],

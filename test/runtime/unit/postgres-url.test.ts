@@ -64,15 +64,6 @@ test('a URL is rejected only if pg cannot read it', async () => {
   );
 });
 
-test("an application's unreadable URL does not stop a command on Firestore, whose warning names the cause", () => {
-  const environment = { DATABASE_URL: 'postgres://shop:s3c#ret@127.0.0.1/shop' };
-  expect(decideDatabase(environment)).toMatchObject({ isImplied: true });
-  expect(decideDatabase(environment, {}, 'unreachable, data in Firestore')).toEqual({
-    database: 'firestore',
-    warning: expect.stringContaining('# as %23'),
-  });
-});
-
 test.each([
   'postgres://shop:12/s3cret@127.0.0.1/shop',
   'postgres://shop:a@s3cret#b@127.0.0.1/shop',

@@ -17,6 +17,7 @@ import { postgres } from '../../../src/entry/postgres.ts';
 import { system } from '../../../src/shared/core/time.ts';
 import { silentLog } from '../../../src/testing/doubles.ts';
 import { fetchPage } from '../clients/plain-page.ts';
+import { confirmed } from '../data/confirmed.ts';
 import { newProjectId } from '../data/unique-names.ts';
 import {
   databaseEnvironment,
@@ -206,13 +207,13 @@ function toolsOf(environment: Readonly<Record<string, string>>, hasSubscriber = 
       consoleUrl = undefined;
     },
     /**
-     * Runs a printed command as it stands. Bash splits the words; a command of the toolkit then
+     * Runs a printed command as it stands, and confirms it. Bash splits the words; a command of the toolkit then
      * runs in this process, which is quicker.
      */
     async run(command: string): Promise<void> {
       if (!command.startsWith('npx pubsub-toolkit '))
         return void (await bash(command, environment));
-      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${command}`, {}))
+      const [, ...args] = (await bash(`npx() { printf '%s\\0' "$@"; }; ${confirmed(command)}`, {}))
         .split('\0')
         .slice(0, -1);
       // A repeated command may be refused.

@@ -65,10 +65,8 @@ const isSearching = ({ replay, last }: Cursor): boolean =>
   replay !== undefined && !replay.isFinal && last <= replay.last;
 
 /** A skip ends the search for the first replayed message, so the replay leaves out earlier ones. */
-export const skipWarningOf = (stream: string, cursor: Cursor): string | undefined =>
-  isSearching(cursor) && rewindOf(cursor)
-    ? `a replay was still rewinding stream ${stream}, and now leaves out its messages before sequence number ${cursor.last + 1}; repeat the replay to run them again`
-    : undefined;
+export const skipCutsReplay = (cursor: Cursor): boolean =>
+  isSearching(cursor) && rewindOf(cursor) !== undefined;
 
 /** Whether a message must pass `rewoundForReplay` before its stream decides on it. */
 export function mayRewind(cursor: Cursor, candidate: Candidate): boolean {

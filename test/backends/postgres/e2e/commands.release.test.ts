@@ -12,7 +12,6 @@ import { runCli } from '../../../../src/cli/program.ts';
 import { connect } from '../../../../src/connect/connect.ts';
 import { consoleHandler } from '../../../../src/console/console.ts';
 import { type Emulator, startEmulator } from '../../../../src/entry/emulator.ts';
-import { deadLetter } from '../../../../src/entry/index.ts';
 import { postgres } from '../../../../src/entry/postgres.ts';
 import { migrationScript } from '../../../../src/shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../../../src/shared/backends/postgres/migrations/migrations.ts';
@@ -29,6 +28,7 @@ import {
 } from '../../../support/databases/postgres-schemas.ts';
 import { onlyPlace, runCommand } from '../../../support/processes/command.ts';
 import { openNetwork } from '../../../support/servers/network.ts';
+import { serve } from '../../../support/setups/running-console.ts';
 
 const url = inject('postgresUrl');
 let emulator: Emulator;
@@ -95,12 +95,13 @@ async function silentUrl(): Promise<string> {
   return `postgres://shop:s3cret@127.0.0.1:${network.port}/shop`;
 }
 
-/** The URL of a user for whom the server has no free connection. */
-async function fullUrl(): Promise<string> {
-  const username = `full_${crypto.randomUUID().replaceAll('-', '')}`;
-  await query(`create role ${username} login password 'x' connection limit 0`);
-  onTestFinished(async () => void (await query(`drop role ${username}`)));
-  return Object.assign(new URL(url), { username, password: 'x' }).href;
+/** A project in whose schema a service has published. */
+async function used() {
+  const made = project();
+  const ptk = await made.connected({ relay: false });
+  await ptk.pubsub.subscription('calls').delete();
+  await ptk.publish('calls', { key: 'a', text: 'a' }).finally(ptk.close);
+  return made;
 }
 
 describe('migrate', () => {
@@ -179,7 +180,7 @@ describe('migrate', () => {
       'npm install ./pubsub-toolkit-NEWER-VERSION.tgz',
     );
     await expect(run(['migrate'], {})).rejects.toThrow(
-      'DATABASE_URL is not set; migrate without --firestore, --database-url or --print needs it',
+      'DATABASE_URL is not set; migrate needs a Postgres database, --firestore or --print',
     );
     await expect(run(['migrate', '--print', '--database-schema', 'a"; drop'])).rejects.toThrow(
       '--database-schema is ',
@@ -197,7 +198,7 @@ describe('the choice of the database', () => {
   test.each([blocked, ['delay', 'status'], ['relay', '--once']])(
     '%s with the flag asks Firestore nothing',
     async (...args) => {
-      const { run, flags, google } = await migrated();
+      const { run, flags, google } = await used();
       const before = emulator.firestore.documentReads();
       expect(
         (
@@ -208,19 +209,17 @@ describe('the choice of the database', () => {
     },
   );
 
-  test('a DATABASE_URL of the user’s own data leaves a command on Firestore, with a warning that STORE=firestore ends', async () => {
+  test('a DATABASE_URL of the user’s own data is an error that names STORE, and gets no schema', async () => {
     const { env, schema } = project();
-    const before = emulator.firestore.documentReads();
     expect(await runCommand(blocked, env)).toEqual([
-      0,
-      none,
-      expect.stringContaining('npx pubsub-toolkit migrate'),
+      2,
+      '',
+      expect.stringMatching(/npx pubsub-toolkit migrate.*set STORE=firestore/),
     ]);
-    expect(emulator.firestore.documentReads()).toBeGreaterThan(before);
-    expect(await runCommand(blocked, { ...env, STORE: 'firestore' })).toEqual([
-      0,
-      none,
-      withoutConsumers,
+    const page = await fetch(await serve(consoleHandler({ environment: env, log: silentLog })));
+    expect([page.status, await page.text()]).toEqual([
+      503,
+      expect.stringContaining('STORE=firestore'),
     ]);
     expect(await query(`select from pg_namespace where nspname = '${schema}'`)).toEqual([]);
   });
@@ -238,81 +237,6 @@ describe('the choice of the database', () => {
     expect(await warnings()).toMatch(onlyPlace);
   });
 
-  test('where Postgres is asked for, a missing schema is an error that names the command', async () => {
-    const { run, flags, env } = project();
-    await expect(run([...blocked, ...flags])).rejects.toThrow('pubsub-toolkit migrate');
-    await expect(run(blocked, { ...env, STORE: 'postgres' })).rejects.toThrow(
-      'pubsub-toolkit migrate',
-    );
-  });
-
-  test('an unreachable DATABASE_URL falls back to a Firestore that holds toolkit data, unless Postgres is requested', async () => {
-    const { run, env, projectId, backlog } = project();
-    const ptk = await connect({ projectId, emulator, log: silentLog, relay: false });
-    onTestFinished(() => ptk.close());
-    await ptk.firestore.runTransaction((transaction) =>
-      ptk.publish('calls', { key: 'a', text: 'a' }, { transaction }),
-    );
-    await ptk.pubsub.createSubscription('calls', 'calls');
-    const down = { ...env, DATABASE_URL: await silentUrl() };
-    await expect(run(blocked, { ...down, STORE: 'postgres' })).rejects.toThrow('cannot be reached');
-    await expect(run(blocked, { ...down, COLLECTION_PREFIX: 'other-' })).rejects.toThrow(
-      'cannot be reached',
-    );
-    expect([(await run(['relay', '--once'], down))[0], backlog()]).toEqual([0, 1]);
-  });
-
-  test('while Postgres is down or full, a command reads Firestore, and writes to a subject that Firestore has', async () => {
-    const { run, env, projectId } = project();
-    const ptk = await connect({ projectId, emulator, log: silentLog, relay: false });
-    onTestFinished(() => ptk.close());
-    for (const name of ['calls', 'letters', 'other']) await ptk.pubsub.createTopic(name);
-    for (const name of ['letters', 'other']) await ptk.pubsub.createSubscription(name, name);
-    await ptk.pubsub.createSubscription('calls', 'calls', {
-      deadLetterPolicy: { deadLetterTopic: `projects/${projectId}/topics/letters` },
-    });
-    await ptk.subscribe('calls', () => deadLetter('invalid'));
-    await ptk.publish(
-      'calls',
-      ['a', 'b', 'c'].map((key) => ({ key, text: key })),
-    );
-    await ptk.settled();
-    await ptk.close();
-    const refused = expect.stringContaining('cannot be reached');
-    const expectResults = async (DATABASE_URL: string, expected: Record<string, unknown>) => {
-      const results = Object.keys(expected).map(async (line) => [
-        line,
-        await run(line.split(' '), { ...env, DATABASE_URL }).then(([code]) => code, String),
-      ]);
-      expect.soft(Object.fromEntries(await Promise.all(results))).toEqual(expected);
-    };
-    await expectResults(await fullUrl(), {
-      'streams blocked': 0,
-      'subscriptions pause other': refused,
-      'relay --once': refused,
-    });
-    const down = await silentUrl();
-    await expectResults(down, {
-      'dead-letters list --key other': 0,
-      'dead-letters discard --all --dry-run': 0,
-      'dead-letters discard --all --yes': refused,
-      'dead-letters discard --key a --yes': 0,
-      'dead-letters retry --key other': refused,
-      'dead-letters import --subscription other': refused,
-      'subscriptions pause other': refused,
-      'subscriptions pause calls': 0,
-      'erase --key other': 0,
-      'erase --key other --yes': refused,
-      'erase --key b --yes': 0,
-      'consumer remove other --yes': refused,
-      'delay cancel other': refused,
-      'message other --retry': 1,
-      restored: refused,
-    });
-    await expectResults(down, { 'dead-letters import --subscription letters': 0 });
-    await expectResults(down, { 'consumer remove calls --yes --force': 0 });
-  });
-
   test('a failure in JSON names the project and the database that could not be reached', async () => {
     const { env, projectId } = project();
     const [, line] = await runCommand([...blocked, '--json'], {
@@ -320,23 +244,14 @@ describe('the choice of the database', () => {
       DATABASE_URL: await silentUrl(),
     });
     expect(JSON.parse(line)).toMatchObject({
-      error: { code: 'STORE_UNAVAILABLE' },
+      error: { message: expect.stringContaining('Postgres cannot be reached') },
       place: { project: projectId, database: { kind: 'Postgres' } },
     });
     expect(line).not.toMatch(/:\w+@/);
   });
 
-  test('an unreachable database is an error without its password if Firestore holds no toolkit data', async () => {
-    const { run, env } = project();
-    const failing = run(blocked, { ...env, DATABASE_URL: await silentUrl() });
-    await expect(failing).rejects.toThrow(
-      /^the database at DATABASE_URL cannot be reached .*set STORE=firestore/,
-    );
-    await expect(failing).rejects.not.toThrow('s3cret');
-  });
-
   test('Postgres runs without the package of Firestore, and names the package pg if that is missing', async () => {
-    const { env, flags } = await migrated();
+    const { env, flags } = await used();
     const without = (name: RegExp) => {
       const hooks = `import { registerHooks } from 'node:module';
         registerHooks({ resolve(id, context, next) { if (${name}.test(id)) throw new Error('not installed'); return next(id, context); } });`;
@@ -351,7 +266,7 @@ describe('the choice of the database', () => {
       expect.stringMatching(onlyPlace),
     ]);
     expect(await runCommand([...blocked, ...flags], noPg)).toEqual([2, '', install]);
-    expect(await runCommand(blocked, noPg)).toEqual([0, none, install]);
+    expect(await runCommand(blocked, noPg)).toEqual([2, '', install]);
     expect(await runCommand(['doctor'], noPg)).toEqual([
       1,
       install,

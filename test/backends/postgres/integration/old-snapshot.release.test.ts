@@ -306,7 +306,7 @@ describe('doctor', () => {
         ...oldest,
         ageMs: oldest.ageMs + minutesLater * 60_000,
       };
-      const place = { schema, isImplied: false, target: 'URL' };
+      const place = { schema, hint: '', target: 'URL' };
       const { findings = [] } = decidePostgres(
         { health: { ...health, oldestTransaction } },
         place,

@@ -1,15 +1,12 @@
 import { inspect } from 'node:util';
-import { afterAll, beforeAll, expect, inject, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, expect, inject, test } from 'vitest';
 import { runCli } from '../../../../src/cli/program.ts';
-import { startEmulator } from '../../../../src/entry/emulator.ts';
-import { choosePostgres } from '../../../../src/runtime/choose-database.ts';
 import { postgresAt } from '../../../../src/shared/backends/postgres/open.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { longProbe } from '../../../support/data/long-probe.ts';
 import { newProjectId } from '../../../support/data/unique-names.ts';
 import { dropSchemas, testPool } from '../../../support/databases/postgres-schemas.ts';
 import { newSchema } from '../../../support/databases/postgres-stores.ts';
-import { startNode } from '../../../support/processes/node-process.ts';
 import { patientSystem } from '../../../support/time/patient-system.ts';
 
 const { host, pathname } = new URL(inject('postgresUrl'));
@@ -67,27 +64,12 @@ test('a command names the cause, whether Postgres is asked for or implied', asyn
   await expect(runCli(['migrate', '--database-url', url], {}, () => {})).rejects.toThrow(
     '--database-url has a raw #, / or ?',
   );
-  const emulator = await startEmulator();
-  onTestFinished(() => emulator.close());
-  const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: newProjectId(), DATABASE_URL: url };
-  await expect(choosePostgres(environment, {}, silentLog)).rejects.toThrow(
-    'the URL has a raw #, / or ?',
-  );
-});
-
-test('the cause is also named if Firestore, which is asked next, has no credentials', async () => {
-  const source = new URL('../../../../src/runtime/choose-database.ts', import.meta.url);
-  const program = `const { choosePostgres } = await import('${source}');
-    await choosePostgres(process.env, {}, console).catch(({ message }) => console.log(message));`;
-  // Without HOME, the process finds no credentials of the developer.
-  const env = {
-    METADATA_SERVER_DETECTION: 'none',
-    GOOGLE_CLOUD_PROJECT: newProjectId(),
-    DATABASE_URL: urlWith('s3c'),
-    ...longProbe,
-  };
-  const lines: string[] = [];
-  const args = ['--conditions=source', '--input-type=module', '--eval', program];
-  const { code } = await startNode({ args, env }, (line) => lines.push(line)).ended;
-  expect([code, lines]).toEqual([0, [expect.stringContaining('Check the user and the password')]]);
+  const statusAt = (DATABASE_URL: string) =>
+    runCli(
+      ['status'],
+      { GOOGLE_CLOUD_PROJECT: newProjectId(), DATABASE_URL, ...longProbe },
+      () => {},
+    );
+  await expect(statusAt(url)).rejects.toThrow('DATABASE_URL has a raw #, / or ?');
+  await expect(statusAt(urlWith('s3c'))).rejects.toThrow('Check the user and the password');
 });

@@ -26,7 +26,7 @@ test.each([
   ['commits skip that standby', { ...neon, commitsLocally: true }, ['synchronous_commit'], []],
   ['commits are local without a standby', { commitsLocally: true }, [], []],
 ])('doctor judges the durability of a server on which %s', (_, health, warned, noted) => {
-  const place = { schema: 'ptk', isImplied: false, target: 'URL' };
+  const place = { schema: 'ptk', hint: '', target: 'URL' };
   const result = decidePostgres({ health: { ...sound, ...health } }, place, false);
   expect(result.findings?.map(({ what }) => what) ?? []).toEqual(warned);
   expect(result.notes?.map(({ what }) => what) ?? []).toEqual(noted);

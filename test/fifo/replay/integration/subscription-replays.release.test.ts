@@ -87,7 +87,7 @@ test.each(['Ctrl-C', '--cancel'])('%s withdraws a replay before its seek', async
   const environment = { ...emulator.env, GOOGLE_CLOUD_PROJECT: 'shop' };
   const replay = (...flags: string[]) =>
     runCli(
-      ['subscriptions', 'replay', 'crm', ...flags],
+      ['subscriptions', 'replay', 'crm', '--yes', ...flags],
       environment,
       (line) => void lines.push(line),
     );

@@ -8,7 +8,7 @@ const variable = /\$\{\w+\}|\$\(\w+\)|[:/@]\$[A-Z][A-Z_\d]*(?=[:/@]|$)/;
 const expandVariable =
   'contains what looks like a variable that was not expanded: put its value in the URL';
 
-export const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
+const isPostgresUrl = (url: string): boolean => /^postgres(ql)?:\/\//i.test(url);
 
 /** The text between the scheme and the first `/`, `?` or `#`, and the text from there on. */
 function split(url: string): { authority: string; rest: string } {

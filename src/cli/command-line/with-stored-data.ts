@@ -1,0 +1,27 @@
+import { unknownNameText } from '../../operator/names/known-names.ts';
+import { operatorOf } from '../../operator/operator.ts';
+import { withHint } from '../../runtime/config/decide-database.ts';
+import type { OpenRuntime } from '../../runtime/open.ts';
+import type { DatabaseCall } from './invocation.ts';
+import { unknownNameOf } from './unknown-name.ts';
+import { type CommandConfig, withRuntime } from './with-runtime.ts';
+
+/**
+ * `withRuntime` for a command that shows or changes the stored data of services. It fails on a
+ * database that no service has used, whose answers would look like good news.
+ * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
+ */
+export const withStoredData = <T>(
+  call: DatabaseCall,
+  config: CommandConfig,
+  run: (runtime: OpenRuntime) => Promise<T>,
+): Promise<T> =>
+  withRuntime(config, async (runtime) => {
+    await operatorOf(runtime)
+      .names.refuseEmptyDatabase()
+      .catch((error: unknown) => Promise.reject(withHint(error, config.firestoreHint)));
+    // This check is only advice, so a missing index must not stop the command.
+    const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
+    if (unknown) call.dialog?.warnOfUnknown(unknown, unknownNameText(unknown));
+    return run(runtime);
+  });
