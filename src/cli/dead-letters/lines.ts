@@ -1,4 +1,4 @@
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { reasonSentence, textNoteOf } from '../../operator/dead-letters/explanations.ts';
 import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import type { TopicCheck } from '../../operator/dead-letters/topics.ts';
 import { outdatedLetterText } from '../../operator/diagnosis/describe.ts';
@@ -39,7 +39,9 @@ export const unsplitText = ({ causeCount }: DeadLetterGroup): string =>
 function groupTable(groups: readonly DeadLetterGroup[], nowMs: number): string[] {
   const lineOf = (group: DeadLetterGroup) => {
     const ages = [group.oldestAtMs, group.latestAtMs].map((atMs) => ageText(nowMs - atMs));
-    const cause = [...new Set([errorText(group), group.detail])].filter(Boolean).join(': ');
+    const error = [...new Set([errorText(group), group.detail])].filter(Boolean).join(': ');
+    const note = textNoteOf(group);
+    const cause = note ? `${error} (${note})` : error;
     return row(
       groupWidths,
       [shortIdOf(group), countText(group.count), group.subscription || '-', group.reason, ...ages],

@@ -1,4 +1,4 @@
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { reasonSentence, textNoteOf } from '../../operator/dead-letters/explanations.ts';
 import { type Operator, operatorOf } from '../../operator/operator.ts';
 import { configOf } from '../../runtime/config/config.ts';
 import { openRuntime } from '../../runtime/open.ts';
@@ -64,10 +64,13 @@ export const causeOf = ({
 export const causeOfGroup = ({
   failure,
   detail,
-}: Pick<DeadLetterGroup, 'failure' | 'detail'>): Shown[] =>
-  [...new Set([failure ? textOfFailure(withoutDetails(failure)) : '', detail])]
+  ...texts
+}: Pick<DeadLetterGroup, 'failure' | 'detail' | 'isSplitByText' | 'hasMixedTexts'>): Shown[] => [
+  ...[...new Set([failure ? textOfFailure(withoutDetails(failure)) : '', detail])]
     .filter((text) => text !== '')
-    .map((text) => html`<div><code class="failure">${text}</code></div>`);
+    .map((text) => html`<div><code class="failure">${text}</code></div>`),
+  textNoteOf(texts) !== '' && html`<div class="hint">(${textNoteOf(texts)})</div>`,
+];
 
 /** @throws MALFORMED_MESSAGE */
 export function causeIn(fields: URLSearchParams): string | undefined {

@@ -1,3 +1,4 @@
+import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import {
   isKnownReason,
   type KnownReason,
@@ -40,3 +41,15 @@ export const reasonSentence = (reason: Reason): string =>
  */
 export const importWarning =
   'Each dead letter is stored in the database and then acked. Another program that pulls this subscription no longer gets them: give it a separate subscription.';
+
+/** What a group's error does not show, because lists omit its text. Empty if there is nothing. */
+export const textNoteOf = ({
+  isSplitByText,
+  hasMixedTexts,
+}: Pick<DeadLetterGroup, 'isSplitByText' | 'hasMixedTexts'>): string =>
+  [
+    isSplitByText && 'another group has this error with another text',
+    hasMixedTexts && 'the error’s text differs within this group',
+  ]
+    .filter(Boolean)
+    .join('; ');

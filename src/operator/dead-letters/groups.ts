@@ -8,10 +8,13 @@ import {
   groupOfLetter,
   largestFirst,
   readCauses,
+  scanPageSize,
+  selectedRows,
 } from '../../shared/failures/dead-letters/causes.ts';
 import { joinedOrder } from '../../shared/failures/dead-letters/decide-order.ts';
 import {
   causeIdOf,
+  causeIdsOf,
   groupOf,
   sharedIdDigits,
   shortIdOf,
@@ -155,10 +158,12 @@ export async function findGroup(
     const group = groupOf(row);
     if (shortIdOf(group) === shortId) return { group };
     if (!shortIdOf(group).startsWith(shortId.slice(0, sharedIdDigits))) continue;
-    const found = (await readCauses(queries, { group })).rows.find(
-      (one) => shortIdOf(one) === shortId,
-    );
-    if (found) return { group, cause: found.cause };
+    for await (const { row: letter } of selectedRows(queries, { group }, scanPageSize)) {
+      const cause = causeIdsOf(letter).find(
+        (one) => shortIdOf({ ...group, cause: one }) === shortId,
+      );
+      if (cause) return { group, cause };
+    }
   }
   return undefined;
 }

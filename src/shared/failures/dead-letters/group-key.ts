@@ -37,8 +37,8 @@ export function causeDetailOf({ reason, detail }: Pick<Caused, 'reason' | 'detai
   return reason === 'malformed' || reason === 'unknown' ? detail.replace(/\b\d+\b/g, 'N') : '';
 }
 
-/** Tells apart the dead letters with one `GroupKey`. No index has it. */
-export const causeIdOf = (letter: Caused): string =>
+/** Tells apart the dead letters with one `GroupKey`, whatever their errors' texts. */
+export const siteIdOf = (letter: Caused): string =>
   hash(
     JSON.stringify([
       letter.failure?.causes ?? [],
@@ -47,11 +47,27 @@ export const causeIdOf = (letter: Caused): string =>
     ]),
   ).slice(0, 16);
 
+/**
+ * Also tells apart the texts of errors, if they are stored. A word with a digit is taken for an id.
+ * No index has a cause.
+ */
+export function causeIdOf(letter: Caused): string {
+  const words = letter.failure?.message?.split(/\s+/).map((word) => (/\d/.test(word) ? 'N' : word));
+  // Never the site's id, which would also select the dead letters with a text.
+  return hash(JSON.stringify([siteIdOf(letter), words ?? null])).slice(0, 16);
+}
+
+/** The values of `cause` that select a dead letter. */
+export const causeIdsOf = (letter: Caused): readonly string[] => [
+  causeIdOf(letter),
+  siteIdOf(letter),
+];
+
 /** Without `cause`, all dead letters with the key. */
 export type CauseKey = GroupKey & { readonly cause?: string | undefined };
 
 export const hasCause = (letter: Caused, cause: string | undefined): boolean =>
-  cause === undefined || causeIdOf(letter) === cause;
+  cause === undefined || causeIdsOf(letter).includes(cause);
 
 /** The ids of a key and of its causes share these digits, so that a search can skip other keys. */
 export const sharedIdDigits = 2;
