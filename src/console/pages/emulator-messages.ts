@@ -1,4 +1,5 @@
 import type { Emulator } from '../../emulator/server.ts';
+import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
 import { distance, form, instant, linkTo, named, pager, plural, table } from '../view/parts.ts';
 import type { Action, Page, Section, View } from '../view/view.ts';
@@ -7,6 +8,7 @@ import { emulatorOf } from './emulator-time.ts';
 import { readable } from './message-actions.ts';
 
 const perPage = 50;
+const outcomeReads = 200;
 
 const page: Page = async (view, query) => {
   const message = query.get('message');
@@ -55,7 +57,7 @@ const eventNames = {
 } as const;
 
 /** Renders a message's history in the emulator, and where the message is waiting. */
-function life(view: View, messageId: string): Html {
+async function life(view: View, messageId: string): Promise<Html> {
   const { pubsub } = emulatorOf(view);
   const events = pubsub.history(messageId);
   const steps = events.map(
@@ -67,8 +69,23 @@ function life(view: View, messageId: string): Html {
 <h1>${named(messageId)}</h1>
 <div id="life" data-live>
 ${steps.length > 0 ? html`<ol class="steps">${steps}</ol>` : html`<p class="hint">No events. The emulator keeps only the last 10,000 events of all messages.</p>`}
+${events.length > 0 && (await outcomes(view, events[0]?.key?.trim() || messageId))}
 </div>
 ${isHeld && form({ action: 'emulator.message', label: 'Show body', fields: { message: messageId } }, 'quiet')}`;
+}
+
+/** A worker also acks a message that it has stored for a retry, or as a dead letter. */
+async function outcomes(view: View, key: string): Promise<Html | false> {
+  const { lives, nowMs } = await view.read('message', key, undefined, { reads: outcomeReads });
+  const panels = lives.map(
+    ({ consumer, diagnosis }) => html`
+<section class="why ${toneOf(diagnosis)}">
+${consumer !== undefined && html`<h2>${named(consumer)}</h2>`}
+${diagnosisOf(diagnosis, nowMs)}
+<div class="buttons">${linkTo('message', { key }, 'Open the message')}</div>
+</section>`,
+  );
+  return lives.length > 0 && html`<h2>What became of key ${named(key)}</h2>${panels}`;
 }
 
 const linkOf = (resource: string, view: View) =>

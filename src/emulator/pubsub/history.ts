@@ -12,17 +12,19 @@ export type HistoryEvent = {
   readonly messageId: string;
   /** The full name of the topic for a publish, and of the subscription otherwise. */
   readonly resource: string;
+  /** The `ptk-key` of a published message, if it has one. */
+  readonly key?: string;
 };
 
 /** The number of published messages and of deliveries, including redeliveries. */
 export type MessageUsage = { readonly publishes: number; readonly deliveries: number };
 
 /**
- * Records the most recent events of all messages, such as deliveries and acks. Only ids and times
- * are stored, so no acked message stays in memory.
+ * Records the most recent events of all messages, such as deliveries and acks. Only ids, keys and
+ * times are stored, so no acked message stays in memory.
  */
 export type History = {
-  note(kind: Step | FaultKind, messageId: string, resource: string): void;
+  note(kind: Step | FaultKind, messageId: string, resource: string, key?: string): void;
   /** The events of one message, or of all messages, oldest first. */
   events(messageId?: string): readonly HistoryEvent[];
   /** Counts since the start. `clear` does not reset them. */
@@ -41,26 +43,30 @@ export function createHistory(time: Time): History {
   const ids = new Float64Array(maxEvents);
   const kinds: (Step | FaultKind)[] = new Array(maxEvents).fill('published');
   const resources: string[] = new Array(maxEvents).fill('');
+  const keys: (string | undefined)[] = new Array(maxEvents).fill(undefined);
   let count = 0;
   const usage = { publishes: 0, deliveries: 0 };
 
   const eventAt = (index: number): HistoryEvent => {
     const kind = kinds[index] ?? 'published';
+    const key = keys[index];
     const about = {
       atMs: instants[index] ?? 0,
       messageId: String(ids[index]),
       resource: resources[index] ?? '',
+      ...(key !== undefined && { key }),
     };
     return isFault(kind) ? { ...about, kind: 'fault', fault: kind } : { ...about, kind };
   };
   return {
-    note(kind, messageId, resource) {
+    note(kind, messageId, resource, key) {
       const index = count % maxEvents;
       count += 1;
       instants[index] = time.nowMs();
       ids[index] = Number(messageId);
       kinds[index] = kind;
       resources[index] = resource;
+      keys[index] = key;
       if (kind === 'published') usage.publishes += 1;
       if (kind === 'delivered') usage.deliveries += 1;
     },
@@ -77,6 +83,7 @@ export function createHistory(time: Time): History {
     clear() {
       count = 0;
       resources.fill('');
+      keys.fill(undefined);
     },
   };
 }

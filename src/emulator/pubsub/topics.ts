@@ -94,7 +94,7 @@ export function createTopics({
       log.add(message);
       keepRetained(topic);
     }
-    history.note('published', messageId, settings.name);
+    history.note('published', messageId, settings.name, attributes['ptk-key']);
     deliver(settings.name, message);
     return messageId;
   };

@@ -87,6 +87,20 @@ describe('the console on an emulator', () => {
     );
   });
 
+  test.each(['order-17', ''])(
+    'shows the failure of an acked message with key "%s"',
+    async (key) => {
+      const ptk = await connectedAnew();
+      await ptk.subscribe('worker', () => Promise.reject(new RangeError()), { topic: 'orders' });
+      const pages = pagesOf();
+      const { text } = await pages.press('emulator', 'Publish', { body: 'x', key });
+      const life = `emulator-messages?message=${/\d{5,}/.exec(text)?.[0]}`;
+      await expect
+        .poll(() => pages.text(life))
+        .toMatch(/acked.*failed once.*RangeError.*Open the message/s);
+    },
+  );
+
   test('publishes a delayed message before any program has used delays', async () => {
     const { got, until, pages } = await shop();
     expect(await pages.press('emulator', 'Publish', { body: 'later', due: 'soon' })).toMatchObject({
