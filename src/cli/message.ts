@@ -12,9 +12,10 @@ import type { Shell } from './doctor/action-commands.ts';
 import { detailsOf, stateText } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/with-shell.ts';
 import { commandsOfMessage } from './message-commands.ts';
+import { explainedStream } from './message-stream.ts';
 
 /**
- * Says why the message with a key is waiting, or runs its next attempt now.
+ * Says what happened to the message or stream with a name, or runs a message's next attempt now.
  * @returns the exit code: 1 if nothing is stored under the key, or the retry was refused
  */
 export async function runMessage(
@@ -25,14 +26,16 @@ export async function runMessage(
   const { flags, operands } = call;
   const [key = ''] = operands;
   if (flags.cause !== undefined) return runGroupRetry(call, flags.cause, environment, print);
-  if (key === '') throw new UsageError('message needs the key of a message, or a delay id');
+  if (key === '')
+    throw new UsageError('message needs the key of a message, a delay id or the name of a stream');
   const report = (answer: object, lines: readonly string[]) => {
     for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines)
       print(line);
   };
   return withShell('statusCommand', call, environment, async (runtime, shell) => {
     const { CONSUMER } = runtime.config.settings;
-    const found = await (await operatorOf(runtime).reports()).message(key, flags.stream);
+    const reports = await operatorOf(runtime).reports();
+    const found = await reports.message(key, flags.stream);
     const lives = found.lives.filter(
       ({ consumer = CONSUMER }) => CONSUMER === '' || consumer === CONSUMER,
     );
@@ -51,20 +54,30 @@ export async function runMessage(
       );
       return result.outcome === 'requested' ? 0 : 1;
     }
-    const missing = found.lacksIndex
+    // A name can be both a key and a stream. With --stream it is a key.
+    const asStream =
+      flags.stream === undefined
+        ? await reports.streamHistory(key, { consumer: CONSUMER || undefined })
+        : undefined;
+    const stream = asStream?.found && explainedStream(asStream.found, shell);
+    const isOnlyStream = stream !== undefined && told.length === 0;
+    const lacksIndex = found.lacksIndex || Boolean(asStream?.lacksIndex);
+    const missing = lacksIndex
       ? ['An index is missing, so this may be incomplete; doctor names it.']
       : [];
     const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, may have been published before its topic had a subscription, or was never published. Among many parked messages of another service, it is found only with --stream.`;
-    const { lacksIndex, paused, stopped } = found;
+    const { paused, stopped } = isOnlyStream ? { ...found, paused: [] } : found;
     report(
       {
         lives: told.map(({ json }) => json),
+        ...(stream && { stream: stream.json }),
         lacksIndex,
         ...(paused.length > 0 && { paused }),
         ...(stopped.length > 0 && { stopped }),
       },
       [
-        ...(told.length === 0 ? [nothing] : told.flatMap(({ lines }) => lines)),
+        ...(told.length === 0 && !stream ? [nothing] : told.flatMap(({ lines }) => lines)),
+        ...(stream?.lines ?? []),
         ...paused.map(
           (name) => `Subscription ${quoted(name)} is paused, so the message may be in its backlog.`,
         ),
@@ -75,7 +88,7 @@ export async function runMessage(
         ...missing,
       ],
     );
-    return told.length === 0 ? 1 : 0;
+    return told.length === 0 && !stream ? 1 : 0;
   });
 }
 

@@ -46,7 +46,7 @@ export function framed(
 ${bar(view.place)}
 <nav id="menu" data-live>${tabs}</nav>
 <form class="find" action="message" role="search">
-<input name="key" type="search" placeholder="Message key" aria-label="Message key" required>
+<input name="key" type="search" placeholder="Key or stream" aria-label="Message key or stream" required>
 <button>Find</button>
 </form>
 ${accessNotes[permittedActions(view)]}

@@ -69,6 +69,7 @@ import type { RedriveCounts } from './redrive/redrive.ts';
 import { forEachDeadLetter, type RedriveSelection } from './redrive/scan.ts';
 import { type Attention, type Narrowing, readAttention } from './reports/attention.ts';
 import { type Body, readBody } from './reports/body.ts';
+import { type DelayFilter, scanDelayed } from './reports/delayed.ts';
 import { openReports, type Reports } from './reports/reports.ts';
 import { type ResumedStreams, resumeAfterRestore } from './restore/restored.ts';
 import {
@@ -259,6 +260,8 @@ export interface Operator {
   readonly delays: {
     /** The commands for the delayed messages of all services, with the registry as it is now. */
     commands(): Promise<DelayCommands>;
+    /** The messages in a state, topic and stream, page by page. */
+    scan(filter: DelayFilter): ReturnType<typeof scanDelayed>;
     /** Reading and cancelling, which need no registry. */
     entries(): Promise<CheckedDelays>;
     /** Why no task may be created for a delayed message, or without `id` for the earliest ones. */
@@ -383,6 +386,9 @@ export function operatorOf(runtime: OperatorParts): Operator {
     },
     delays: {
       commands: delays.commands,
+      async *scan(filter) {
+        yield* scanDelayed(await runtime.store(), filter);
+      },
       entries: delays.entries,
       queueMismatch: (id) => queueMismatch(runtime, id),
       keyAsId: async (id) =>

@@ -13,7 +13,11 @@ import { quoted } from '../../shared/core/quoted.ts';
  * The label that starts a diagnosis line. Usually the state, but more precise for two states:
  * `hung` may mean that the handler's process died, and `done` that a message was never handled.
  */
-export function stateText({ state, cause, deadLetters }: Problem['diagnosis']): string {
+export function stateText({
+  state,
+  cause,
+  deadLetters,
+}: Pick<Problem['diagnosis'], 'state' | 'cause' | 'deadLetters'>): string {
   if (state === 'done') return deadLetters ? 'has dead letters' : cause;
   return cause === 'process-died' ? 'process died' : state;
 }

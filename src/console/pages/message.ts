@@ -17,6 +17,7 @@ import {
 import type { Page, Section, View } from '../view/view.ts';
 import { errorButton, messageActions, messageLooks } from './message-actions.ts';
 import { deadLetterLink, remedies } from './remedies.ts';
+import { foundStream } from './stream-messages.ts';
 
 /**
  * A page may make 300 database reads. This many are for the message and the list of registered
@@ -29,7 +30,7 @@ const page: Page = async (view, query) => {
   const [key, stream] = [query.get('key') ?? '', query.get('stream') ?? ''];
   const form = html`
 <form class="line" role="search">
-<label>Message key or delay id <input type="search" name="key" value="${key}" required></label>
+<label>Message key, delay id or stream <input type="search" name="key" value="${key}" required></label>
 <label>Stream (optional) <input name="stream" value="${stream}"></label>
 <button class="main">Find</button>
 </form>`;
@@ -47,13 +48,19 @@ const page: Page = async (view, query) => {
   const inStream = fits
     ? await view.read('stream', waiting.consumer ?? '', orderedStreamOf(waiting) ?? '')
     : undefined;
+  // A name can be both a key and a stream. Within a stream it is a key.
+  const left = reads - answer.reads - (inStream?.reads ?? 0);
+  const asStream =
+    stream === '' ? await view.read('streamHistory', key, { consumer, reads: left }) : undefined;
+  const history = asStream?.found && foundStream(asStream.found, nowMs);
+  const isOnlyStream = history && lives.length === 0;
   const panels = lives.map((life) =>
     panelOf(view, key, life, nowMs, life === waiting ? inStream : undefined),
   );
   return html`
 <h1>${named(key)}</h1>
 ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
-<div id="lives" data-live>${lives.length > 0 ? panels : answer.unchecked.length === 0 && notFound}${answer.paused.map(pausedNote)}${answer.stopped.map(stoppedNote)}${notChecked(answer, stream || undefined)}</div>
+<div id="lives" data-live>${lives.length > 0 ? panels : !history && answer.unchecked.length === 0 && notFound}${!isOnlyStream && answer.paused.map(pausedNote)}${answer.stopped.map(stoppedNote)}${notChecked(answer, stream || undefined)}${history}</div>
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 

@@ -1,11 +1,11 @@
+import type { StreamMessage } from '../../operator/diagnosis/decide-stream-messages.ts';
 import type { SequenceState, StreamReport } from '../../operator/diagnosis/read-stream.ts';
+import type { ListedStream } from '../../operator/diagnosis/read-stream-messages.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
-import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html, link } from '../view/html.ts';
-import { orderWarning } from '../view/order.ts';
 import {
   askedButton,
   count,
@@ -23,14 +23,17 @@ import {
   tabs,
   topicName,
 } from '../view/parts.ts';
-import { meanings, type ShownState } from '../view/states.ts';
+import { isEnd, meanings, type ShownState } from '../view/states.ts';
 import type { Page, Section, View } from '../view/view.ts';
-import { reasonBadge } from './letters-parts.ts';
 import { errorButton } from './message-actions.ts';
 import { relayActions } from './relay-action.ts';
 import { remedies, shownFields } from './remedies.ts';
 import { streamActions } from './stream-actions.ts';
+import { messageTable, streamLetters } from './stream-messages.ts';
 import { parkReasons } from './streams.ts';
+
+/** The state of each passed square comes from its message. */
+const passedSquares = 21;
 
 const page: Page = async (view, query) => {
   const stream = query.get('stream') ?? '';
@@ -39,13 +42,14 @@ const page: Page = async (view, query) => {
   if (stream === '' || asked === '')
     return html`<h1>Stream</h1>${empty(html`${stream !== '' && 'No subscription is known yet. '}Choose a ${linkTo('streams', {}, 'stream')}.`)}`;
   const [first, { registry }] = await Promise.all([
-    view.read('stream', asked, stream),
+    view.read('listedStream', asked, stream, passedSquares),
     view.read('registered'),
   ]);
   const candidates = consumers.filter((name) => mayReceive(registry, name, first.numbering?.topic));
   const consumer =
     query.has('consumer') || first.diagnosis.cause !== 'unknown' ? asked : (candidates[0] ?? asked);
-  const answer = consumer === asked ? first : await view.read('stream', consumer, stream);
+  const answer =
+    consumer === asked ? first : await view.read('listedStream', consumer, stream, passedSquares);
   const { diagnosis, key, nowMs } = answer;
   const tabOf = (name: string) => ({
     label: name,
@@ -60,8 +64,9 @@ ${tabs('Consumers', [...new Set([consumer, ...candidates])].sort().map(tabOf))}
 ${diagnosisOf(diagnosis, nowMs, [['Message', key && keyLink(key)]])}
 <div class="buttons">${remedies(view, diagnosis, { stream: answer })}${errorButton(view, diagnosis.failure, { consumer, stream })}</div>
 </section>
-${deadLetters(answer)}${sequence(view, answer)}
+${streamLetters(answer)}${sequence(view, answer)}
 ${position(answer)}
+${answer.messages.length > 0 && html`<h2>Messages</h2>${messageTable(answer.messages, nowMs)}`}
 </div>
 ${replay(view, answer)}`;
 };
@@ -83,26 +88,9 @@ function mayReceive({ subscriptions }: Registry, consumer: string, topic = ''): 
   );
 }
 
-function deadLetters({ stream, diagnosis }: StreamReport): Html | undefined {
-  if (!diagnosis.deadLetters) return undefined;
-  const { rows, isMore, outOfOrder } = diagnosis.deadLetters;
-  const shown = rows.map(({ id, key, sequence, reason, isRetrying }) => ({
-    id: `letter-${id}`,
-    cells: [
-      sequence,
-      linkTo('dead-letters', { id }, named(key)),
-      html`${reasonBadge(reason)}${isRetrying && ' being retried'}`,
-    ],
-  }));
-  const all = linkTo('dead-letters', { stream: publishedNameOf(stream) }, 'List all');
-  return html`
-<h2>Dead letters</h2>
-${table(['Sequence', 'Key', 'Reason'], shown)}${isMore && html`<p class="cut">There are more. ${all}</p>`}${orderWarning(outOfOrder)}`;
-}
-
 function sequence(
   view: View,
-  { squares, parked, nowMs, diagnosis }: StreamReport,
+  { squares, messages, parked, nowMs, diagnosis, numbering, position: at }: ListedStream,
 ): Html | undefined {
   if (squares.length === 0) return undefined;
   const rows = squares
@@ -117,12 +105,24 @@ function sequence(
         html`<div class="buttons">${lookButton(view, body)}</div>`,
       ],
     }));
-  const states = [...new Set(squares.map((square) => stateOf(square, diagnosis)))];
+  // A newer counter numbers other messages than those of the squares.
+  const listed = at && numbering && at.epoch !== numbering.epoch ? [] : messages;
+  const shown = squares.map((square) => {
+    const message = listed.find(({ sequence }) => sequence === square.seq);
+    const isAssumed = square.state === 'done' && !message;
+    return { seq: square.seq, state: stateOf(square, diagnosis, message), isAssumed };
+  });
+  const states = [...new Set(shown.map(({ state }) => state))];
+  // Only the publisher's records show a cancellation.
+  const meaningOf = (state: ShownState) =>
+    state === 'done' && shown.some(({ isAssumed }) => isAssumed)
+      ? 'handled, unless its publisher has cancelled it'
+      : meanings[state];
   const list = html`${table(['Sequence', 'Key', 'Reason', 'Parked', ''], rows)}${cutNote({ rows, isMore: parked.count > rows.length })}`;
   return html`
 <h2>Sequence numbers</h2>
-<ol class="squares" aria-label="Sequence numbers">${squares.map((square) => squareOf(square, diagnosis))}</ol>
-<p class="legend">${states.map((state) => html`<span><i class="square ${state}"></i> <b>${state}</b>: ${meanings[state]}</span>`)}</p>
+<ol class="squares" aria-label="Sequence numbers">${shown.map((square) => squareOf(square, diagnosis))}</ol>
+<p class="legend">${states.map((state) => html`<span><i class="square ${state}"></i> <b>${state}</b>: ${meaningOf(state)}</span>`)}</p>
 ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked</summary>${list}</details>`}`;
 }
 
@@ -134,7 +134,11 @@ ${rows.length > 0 && html`<details id="parked"><summary>${count(parked)} parked<
 function stateOf(
   { seq, state }: SequenceState,
   { sequence: next, state: ofNext, cause }: Diagnosis,
+  message: StreamMessage | undefined,
 ): ShownState {
+  if (message && isEnd(message.cause)) return message.cause;
+  if (message && state === 'done' && message.level === 'problem') return 'dead';
+  if (message?.state === 'delayed' && state === 'missing') return 'delayed';
   if (
     seq !== next ||
     cause === 'diverted' ||
@@ -147,17 +151,20 @@ function stateOf(
   return ofNext === 'done' || ofNext === 'unknown' ? state : ofNext;
 }
 
-function squareOf(square: SequenceState, diagnosis: Diagnosis): Html {
-  const state = stateOf(square, diagnosis);
-  return html`<li class="${state}" title="${state}"${square.seq === diagnosis.sequence && html` aria-current="true"`}>${square.seq}<span> ${state}</span></li>`;
+function squareOf(
+  { seq, state }: { readonly seq: number; readonly state: ShownState },
+  diagnosis: Diagnosis,
+): Html {
+  return html`<li class="${state}" title="${state}"${seq === diagnosis.sequence && html` aria-current="true"`}>${seq}<span> ${state}</span></li>`;
 }
 
-function position({ consumer, position: at, numbering, diagnosis }: StreamReport): Html {
+function position({ consumer, position: at, numbering, diagnosis, messages }: ListedStream): Html {
+  const hasUnhandled = diagnosis.deadLetters || messages.some(({ cause }) => isEnd(cause));
   const origins = diagnosis.furtherOrigins?.map(
     (name, index) => html`${index > 0 && ', '}${streamLink(name, consumer)}`,
   );
   return facts([
-    [diagnosis.deadLetters ? 'Passed up to' : 'Done up to', at?.last],
+    [hasUnhandled ? 'Passed up to' : 'Done up to', at?.last],
     ['Assigned up to', numbering && numbering.next - 1],
     ['Topic', numbering?.topic && topicName(numbering.topic)],
     ['Further origins', origins],

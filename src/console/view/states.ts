@@ -2,7 +2,13 @@ import type { Diagnosis, WaitState } from '../../shared/core/diagnosis.ts';
 import { type Html, html } from './html.ts';
 
 /** The states of a diagnosis, plus the states that apply only to a sequence number. */
-export type ShownState = WaitState | 'parked' | 'skipped' | 'paused';
+export type ShownState = WaitState | 'parked' | 'skipped' | 'paused' | End;
+
+/** How a publisher or an operator can end a message. */
+const ends = ['cancelled', 'discarded', 'redriven', 'erased'] as const;
+type End = (typeof ends)[number];
+
+export const isEnd = (cause: Diagnosis['cause']): cause is End => ends.some((end) => end === cause);
 
 export const meanings: Readonly<Record<ShownState, string>> = {
   running: 'a handler is working on it',
@@ -17,6 +23,10 @@ export const meanings: Readonly<Record<ShownState, string>> = {
   dead: 'a dead letter',
   done: 'handled',
   skipped: 'not handled',
+  cancelled: 'cancelled or replaced before it was due',
+  discarded: 'a dead letter that was discarded',
+  redriven: 'a dead letter that was published again',
+  erased: 'removed by an erasure',
   unknown: 'nothing is stored',
 };
 

@@ -1,7 +1,9 @@
 import type { Count, DelayRow } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
+import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { histogramTotal, hourOf, mergeHistograms, quantileMs } from '../../shared/delay/status.ts';
+import { isSameTopic, streamOfTopic } from '../../shared/outbox/decide.ts';
 import { diagnose } from '../diagnosis/decide.ts';
 import { beginReading } from '../diagnosis/reading.ts';
 import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';
@@ -32,6 +34,53 @@ export async function readDelayed(
     page.rows.toSorted((a, b) => a.dueAtMs - b.dueAtMs).map(diagnosed),
   );
   return { ...page, rows, notChecked: listNotChecked(), ...summary() };
+}
+
+/** The delayed messages in a state. Each other member that is set must match too. */
+export type DelayFilter = {
+  readonly state: DelayRow['state'];
+  readonly topic?: string | undefined;
+  readonly stream?: string | undefined;
+};
+
+/** A stream has another name on each further topic. */
+const isSelected = ({ topic, stream }: DelayFilter, { target, seqRef }: DelayRow): boolean =>
+  (topic === undefined || isSameTopic(topic, target)) &&
+  (stream === undefined ||
+    (Boolean(seqRef) && [stream, streamOfTopic(stream, target)].includes(seqRef?.stream ?? '')));
+
+const scannedAtOnce = 1_000;
+
+/**
+ * The selected delayed messages, earliest first, page by page. No index has both the due time and
+ * the topic or stream, so it reads all messages in the state, without their bodies.
+ * @returns with each page, how many messages were read, and how many of those a later version wrote
+ * @throws INVALID_SETTINGS without the index of due times; STORE_UNAVAILABLE
+ */
+export async function* scanDelayed(
+  store: Pick<Sources['store'], 'inspect'>,
+  filter: DelayFilter,
+): AsyncGenerator<{
+  readonly rows: readonly DelayRow[];
+  readonly read: number;
+  readonly unreadable: number;
+}> {
+  const queries = store.inspect.begin();
+  let after: string | undefined;
+  do {
+    const page = await queries.delaysInState(filter.state, scannedAtOnce, after);
+    if (queries.summary().lacksIndex)
+      throw invalid(
+        'the index of delayed messages is missing: run pubsub-toolkit migrate --firestore',
+      );
+    const readable = page.rows.filter((row) => row !== 'later');
+    yield {
+      rows: readable.filter((row) => isSelected(filter, row)),
+      read: page.rows.length,
+      unreadable: page.rows.length - readable.length,
+    };
+    after = page.next;
+  } while (after !== undefined);
 }
 
 /**

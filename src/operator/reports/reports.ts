@@ -23,6 +23,8 @@ import {
 } from '../diagnosis/read-problems.ts';
 import { listRetrying } from '../diagnosis/read-retrying.ts';
 import { readStream, type StreamReport } from '../diagnosis/read-stream.ts';
+import { readStreamHistory, type StreamHistory } from '../diagnosis/read-stream-history.ts';
+import { type ListedStream, readListedStream } from '../diagnosis/read-stream-messages.ts';
 import { readUnowned, type UnownedReport } from '../diagnosis/read-unowned.ts';
 import { type SourceParts, sourcesOf } from '../diagnosis/runtime-sources.ts';
 import type { Page, ReadResult } from '../diagnosis/sources.ts';
@@ -101,6 +103,13 @@ export interface Reports {
 
   /** A consumer's position in a stream, with its diagnosis. */
   stream(consumer: string, stream: string): Promise<StreamReport>;
+  /** The same with its latest and waiting messages, and `passed` more up to that position. */
+  listedStream(consumer: string, stream: string, passed?: number): Promise<ListedStream>;
+  /** The stream with a name, if there is one, for all its consumers. */
+  streamHistory(
+    name: string,
+    options?: MessageOptions,
+  ): Read<{ readonly found: StreamHistory | undefined }>;
   /** The streams with a prefix, and the positions of one consumer or of a number of consumers. */
   streams(prefix?: string, after?: string, of?: string | number): Promise<StreamsPage>;
   /** The streams that have been blocked longest, each with its diagnosis. */
@@ -193,6 +202,8 @@ export async function openReports(
     running: (...call) => readRunning(sources, ...call),
     duplicates: () => readDuplicates(sources),
     stream: (...call) => readStream(sources, ...call),
+    listedStream: (...call) => readListedStream(sources, ...call),
+    streamHistory: (...call) => readStreamHistory(sources, ...call),
     streams: (...call) => readStreams(sources, ...call),
     blocked: () => readBlocked(sources),
     blockedGroups: (reads) => readBlockedGroups(sources, reads),

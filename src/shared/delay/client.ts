@@ -390,7 +390,9 @@ function timesOf(
   return { dueAtMs: beginsAtMs ?? first, beginsAtMs, recurrence };
 }
 
-function delayedOf(record: DelayRecord): Delayed {
+export function delayedOf(
+  record: Pick<DelayRecord, Exclude<keyof Delayed, 'isDeadLetter'>>,
+): Delayed {
   const { id, state, generation, dueAtMs, target, key, recurrence, messageId } = record;
   const ended = becameDeadLetter(record) && ({ isDeadLetter: true } as const);
   return {

@@ -1,6 +1,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
+import { readStreamHistory } from '../../../src/operator/diagnosis/read-stream-history.ts';
 import { readBody } from '../../../src/operator/reports/body.ts';
 import { readOutbox } from '../../../src/operator/reports/outbox.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
@@ -157,6 +158,9 @@ test('the console shows a message stored in a counter as unpublished, with its b
   ]);
   expect((await readMessage(sources, 'k1')).lives).toMatchObject([
     { diagnosis: { cause: 'unpublished' } },
+  ]);
+  expect((await readStreamHistory(sources, 's')).found?.unconsumed).toMatchObject([
+    { key: 'k1', cause: 'unpublished' },
   ]);
   expect(await readBody(sources, rows[0]?.body ?? '')).toMatchObject({ data: Buffer.from('k1') });
 });

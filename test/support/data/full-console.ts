@@ -4,6 +4,8 @@ import type { Firestore } from '@google-cloud/firestore';
 import { readMessage } from '../../../src/operator/diagnosis/read-message.ts';
 import { readProblems } from '../../../src/operator/diagnosis/read-problems.ts';
 import { readStream } from '../../../src/operator/diagnosis/read-stream.ts';
+import { readStreamHistory } from '../../../src/operator/diagnosis/read-stream-history.ts';
+import { readListedStream } from '../../../src/operator/diagnosis/read-stream-messages.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { readOverview } from '../../../src/operator/overview/read.ts';
 import { readBadges } from '../../../src/operator/reports/badges.ts';
@@ -172,6 +174,8 @@ export const pages: Readonly<Record<string, (sources: Sources) => Promise<ReadRe
   'Streams, searched': (sources) => readStreams(sources, 'order-9'),
   'Streams that wait': (sources) => readWaiting(sources, consumer),
   Stream: (sources) => readStream(sources, consumer, streamOf(0)),
+  'Stream, with messages': (sources) => readListedStream(sources, consumer, streamOf(0), 21),
+  'Stream, as a key': (sources) => readStreamHistory(sources, streamOf(0), { reads: 240 }),
   'Delayed, two pages': async (sources) => {
     const { next, reads } = await readDelayed(sources);
     const second = await readDelayed(sources, next);

@@ -43,6 +43,7 @@ export const storeDependent: readonly string[] = [
   'test/console/integration/size.long.test.ts',
   'test/console/integration/stream.release.test.ts',
   'test/failures/integration/dead-letter-groups.long.test.ts',
+  'test/operator/integration/history.release.test.ts',
   'test/operator/integration/overview.release.test.ts',
   'test/operator/integration/registry.release.test.ts',
   'test/connect/integration/changed-consumer.test.ts',

@@ -1,7 +1,7 @@
 import { hash, keyHashOf } from '../../core/message.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
 import type { DelayQueries } from '../store/inspection.ts';
-import { delayRowOf, histogramOf, readableDelayRowOf } from '../store/rows.ts';
+import { delayRowOf, histogramOf, listedDelayOf, readableDelayRowOf } from '../store/rows.ts';
 import { inStateByDueTime } from './delays.ts';
 import { type Reader, rowsOf } from './inspect-reader.ts';
 
@@ -38,6 +38,10 @@ export function delayQueries(reader: Reader): DelayQueries {
         ),
       );
       return page(due, ['dueAt'], limit, after, readableDelayRowOf);
+    },
+    delaysInState(state, limit, after) {
+      const all = inStateByDueTime(delays, state).select(...fields);
+      return page([all], ['dueAt'], limit, after, listedDelayOf);
     },
     async countDelays(fromMs, untilMs, limit) {
       let sum = 0;

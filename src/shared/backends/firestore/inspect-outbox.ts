@@ -48,8 +48,7 @@ export function outboxQueries(reader: Reader): OutboxQueries {
    * document says.
    */
   async function withCarried(row: EntryRow): Promise<EntryRow> {
-    const { message: _, ...carried } = { ...(await carriedEntry(reader, row)) };
-    return { ...row, ...carried };
+    return asCarried(row, await carriedEntry(reader, row));
   }
 
   async function dueInCounters(dueByMs: number): Promise<LimitedRows<EntryRow>> {
@@ -122,6 +121,18 @@ export function outboxQueries(reader: Reader): OutboxQueries {
       const [row] = await first(query, 1, entryRowOf);
       return row && withCarried(row);
     },
+    async entriesInRange({ stream, epoch, from, to }) {
+      const all = entriesOfEpoch(entries, stream, epoch);
+      const range = all.where('seq', '>=', from).where('seq', '<=', to).orderBy('seq');
+      const rows = await first(range, to - from + 1, entryRowOf);
+      const carried = rows.some(mayBeCarried) ? await entriesInCounter(reader, stream) : [];
+      return rows.map((row) =>
+        asCarried(
+          row,
+          carried.find(({ key }) => key === row.key),
+        ),
+      );
+    },
     async entriesOfKeys(keys, limit, stream) {
       const found = await Promise.all([
         ...keys.map((key) => list(entries.where('keyHash', '==', keyHashOf(key)).limit(limit))),
@@ -138,15 +149,21 @@ export function outboxQueries(reader: Reader): OutboxQueries {
 
 /** The entry with its message, if the counter of its stream still carries it. */
 export async function carriedEntry(
-  { collection, documents }: Reader,
+  reader: Reader,
   entry: Omit<Entry, 'message' | 'nextAttemptAtMs'>,
 ) {
   if (!mayBeCarried(entry) || entry.stream === '') return undefined;
-  const counters = await documents(
-    [collection('ptk-streams').doc(streamIdOf(entry.stream))],
-    ['v', 'carried'],
-  );
-  return counters.flatMap(readableCarried).find(({ key }) => key === entry.key);
+  return (await entriesInCounter(reader, entry.stream)).find(({ key }) => key === entry.key);
+}
+
+async function entriesInCounter({ collection, documents }: Reader, stream: string) {
+  const counter = collection('ptk-streams').doc(streamIdOf(stream));
+  return (await documents([counter], ['v', 'carried'])).flatMap(readableCarried);
+}
+
+function asCarried(row: EntryRow, entry: Entry | undefined): EntryRow {
+  const { message: _, ...carried } = { ...entry };
+  return { ...row, ...carried };
 }
 
 /** A counter that this version cannot read must not hide a page's other rows. */

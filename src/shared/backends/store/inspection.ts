@@ -11,6 +11,7 @@ import type { RetryRecord } from '../../failures/retries/store.ts';
 import type { Cursor } from '../../fifo/cursor.ts';
 import type { Parked, StreamPosition } from '../../fifo/store.ts';
 import type { Entry } from '../../outbox/decide.ts';
+import type { SequenceRange } from '../../outbox/store.ts';
 
 /**
  * The read-only queries of the console and `doctor`. A store returns rows; its callers judge what
@@ -228,6 +229,8 @@ export interface OutboxQueries {
   /** Entries that their topic refused, by stream, epoch and sequence number. */
   deadEntries(limit: number, after?: string): Promise<RowPage<EntryRow>>;
   entryAt(place: Omit<StreamPosition, 'consumer'>): Promise<EntryRow | undefined>;
+  /** The entries of some sequence numbers, in their order, at about one read each. */
+  entriesInRange(range: SequenceRange): Promise<readonly EntryRow[]>;
   /**
    * At most `limit` entries for each key. `stream` also finds entries that lack an
    * indexed key.
@@ -271,6 +274,12 @@ export interface DelayQueries {
     limit: number,
     from?: { readonly after?: string | undefined; readonly dueByMs?: number },
   ): Promise<RowPage<DelayRow>>;
+  /** The delayed messages in any one state, earliest first. `later`: a row in a later format. */
+  delaysInState(
+    state: DelayRecord['state'],
+    limit: number,
+    after?: string,
+  ): Promise<RowPage<DelayRow | 'later'>>;
   /**
    * The number of those that are due from `fromMs` on and before `untilMs`, which may be infinite.
    */

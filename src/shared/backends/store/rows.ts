@@ -126,6 +126,9 @@ export function delayRowOf(found: Listed<DelayRecord>): DelayRow {
 export const readableDelayRowOf = (found: Listed<DelayRecord>) =>
   isReadable(found.record) ? delayRowOf(found) : undefined;
 
+export const listedDelayOf = (found: Listed<DelayRecord>): DelayRow | 'later' =>
+  readableDelayRowOf(found) ?? 'later';
+
 export const histogramOf = ({ record }: Stored<Formatted & { readonly counts: unknown }>) =>
   isReadable(record) ? readHistogram(record.counts) : undefined;
 

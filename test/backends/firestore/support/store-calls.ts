@@ -137,6 +137,8 @@ const inspections: Arguments<Queries> = {
   dueEntries: [nowMs, limit],
   deadEntries: [5],
   entryAt: [place],
+  entriesInRange: [{ ...place, from: 1, to: 3 }],
+  delaysInState: ['pending', limit],
   entriesOfKeys: [['k0', 'k1'], limit, stream],
   pendingDelays: [limit],
   countDelays: [0, nowMs, limit],

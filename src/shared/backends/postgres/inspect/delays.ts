@@ -1,7 +1,7 @@
 import { keyHashOf } from '../../../core/message.ts';
 import { ledgerKeyOf } from '../../../delay/ledger.ts';
 import type { DelayQueries } from '../../store/inspection.ts';
-import { delayRowOf, histogramOf, readableDelayRowOf } from '../../store/rows.ts';
+import { delayRowOf, histogramOf, listedDelayOf, readableDelayRowOf } from '../../store/rows.ts';
 import { storedName } from '../decide.ts';
 import { instant, list, raw, sql } from '../sql.ts';
 import { hasId } from '../table.ts';
@@ -23,6 +23,8 @@ export function delayQueries(
       const where = sql`${waitingPredicate} AND t.due_at <= ${instant(dueByMs)}`;
       return page(delays, where, { due_at: 'time' }, limit, after, readableDelayRowOf);
     },
+    delaysInState: (state, limit, after) =>
+      page(delays, sql`t.state = ${state}`, { due_at: 'time' }, limit, after, listedDelayOf),
     countDelays: (fromMs, untilMs, limit) =>
       count(
         delays,

@@ -4,7 +4,7 @@ import { entryRowOf } from '../../store/rows.ts';
 import { instant, raw, sql } from '../sql.ts';
 import { entriesIn } from '../streams.ts';
 import type { Tables } from '../tables.ts';
-import type { Reader } from './reader.ts';
+import { type Reader, readable } from './reader.ts';
 
 export function outboxQueries(
   { run, first, page, count, waiting }: Reader,
@@ -41,6 +41,10 @@ export function outboxQueries(
         (await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0],
       );
       return found && entryRowOf(found);
+    },
+    async entriesInRange(range) {
+      const rows = await run(entriesIn(tables, range, range.to - range.from + 1, false));
+      return rows.flatMap((row) => readable(outbox, row) ?? []).map(entryRowOf);
     },
     async entriesOfKeys(keys, limit) {
       const ofKeys = [...new Set(keys)].map((key) =>
