@@ -63,7 +63,7 @@ type Inspected = { readonly store: { readonly inspect: DeadLetterInspection } };
 
 /** Counts stop here. */
 export const maxCountedLetters = 10_000;
-/** The `reads` of a command, which may read far more than a page. */
+/** The `reads` of `dead-letters groups`, which may read far more than a page. */
 export const commandReads = 100_000;
 /** Firestore bills one read for this many. */
 const countedPerRead = 1_000;
@@ -116,6 +116,16 @@ export async function readDeadLetterGroups(
   };
 }
 
+/** A count is far cheaper than reading a key's dead letters only to find that they are too many. */
+async function countedInFull(
+  queries: DeadLetterQueries,
+  key: DeadLetterGroup,
+): Promise<DeadLetterGroup> {
+  if (!key.count.isMore) return key;
+  const range = { group: key, untilOrderMs: key.latestOrderMs };
+  return { ...key, count: await queries.countDeadLetterGroup(range, commandReads) };
+}
+
 /** The smallest keys first, while the reads last. */
 async function splitByCause(
   queries: ReturnType<DeadLetterInspection['begin']>,
@@ -127,11 +137,12 @@ async function splitByCause(
     const left = reads - queries.summary().reads;
     if (key.cause !== undefined) return undefined;
     if (scans && !isMore) return continueCauses(queries, scans, key, left);
-    if ((isMore ? maxCountedLetters + 1 : count) > left) return undefined;
+    if ((isMore ? Math.max(count, maxCountedLetters) + 1 : count) > left) return undefined;
     return readCauses(queries, { group: key, untilOrderMs: key.latestOrderMs }, left);
   };
   const groups: DeadLetterGroup[] = [];
-  for (const key of keys.toSorted(largestFirst).reverse()) {
+  for (const listed of keys.toSorted(largestFirst).reverse()) {
+    const key = reads > maxCountedLetters ? await countedInFull(queries, listed) : listed;
     const found = await causesOf(key);
     if (!found || found.isMore) groups.push(key);
     else if (found.rows.length > mostCauses)

@@ -5,11 +5,7 @@ import { missingCauses, type Problem, type ProblemGroup } from '../../shared/cor
 import { memoized } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
-import {
-  commandReads,
-  type DeadLetterGroups,
-  readDeadLetterGroups,
-} from '../dead-letters/groups.ts';
+import { type DeadLetterGroups, readDeadLetterGroups } from '../dead-letters/groups.ts';
 import { checkDeadLetterTopics, type TopicCheck } from '../dead-letters/topics.ts';
 import { type BlockedStream, groupBlocked } from '../diagnosis/decide-blocked.ts';
 import { listBlocked } from '../diagnosis/read-blocked.ts';
@@ -65,13 +61,18 @@ export type Narrowing = {
 };
 
 const mostGroups = 100;
+/** Comparing the causes of this many dead letters takes about a second. */
+const letterReads = 20_000;
 
 /** A finding counts the streams that wait for missing messages, so a cut list of them is read again. */
-async function readCountedProblems(sources: Sources): Promise<ProblemsReport> {
-  const report = await readProblems(sources, thorough);
+async function readCountedProblems(
+  sources: Sources,
+  blocked: readonly BlockedStream[] | undefined,
+): Promise<ProblemsReport> {
+  const report = await readProblems(sources, thorough, blocked);
   const isMissing = ({ cause }: ProblemGroup) => missingCauses.includes(cause);
   if (!report.groups.some((group) => group.isMore && isMissing(group))) return report;
-  const { groups } = await readProblems(sources, exhaustive);
+  const { groups } = await readProblems(sources, exhaustive, blocked);
   const others = report.groups.filter((group) => !isMissing(group));
   return { ...report, groups: [...others, ...groups.filter(isMissing)] };
 }
@@ -124,9 +125,10 @@ export async function readAttention(
     isDeleted: memoized(runtime.resources.isDeleted),
   };
   const retentionMsOf = hasPubsub ? retentionReaderOf(runtime) : async () => undefined;
+  const listing = readBlocked(sources);
   const [problems, letters, topics, stored, isUsed, standing, unowned] = await Promise.all([
-    readCountedProblems(sources),
-    storesLetters ? readDeadLetterGroups(sources, { mostGroups, reads: commandReads }) : undefined,
+    listing.then((blocked) => readCountedProblems(sources, blocked)),
+    storesLetters ? readDeadLetterGroups(sources, { mostGroups, reads: letterReads }) : undefined,
     hasPubsub ? checkDeadLetterTopics(runtime, undefined, registry) : [],
     consumersIn(queries),
     hasServiceRecords(runtime),
@@ -160,7 +162,7 @@ export async function readAttention(
       : ofNamed.length > 0 && ofNamed.every((one) => known.includes(one))
         ? ofNamed
         : undefined;
-  const blocked = await readBlocked(sources);
+  const blocked = await listing;
   const hasMoreFailures = problems.groups.some(
     ({ cause, isMore }) => isMore && cause === 'handler-failed',
   );

@@ -167,6 +167,23 @@ export function createStatusReader(context: CommandContext) {
     return found;
   };
 
+  const statusesOf = async (
+    all: Awaited<ReturnType<FifoStore['blockedStreams']>>,
+    readList: ReadList | undefined,
+  ): Promise<StreamStatus[]> => {
+    const statuses: StreamStatus[] = [];
+    for (let from = 0; from < all.length; from += listedAtOnce) {
+      const some = all.slice(from, from + listedAtOnce);
+      const names = some.map(({ stream }) => stream);
+      const listed = await (readList?.(names) ?? Promise.all(names.map(readParked)));
+      for (const [index, { stream, cursor }] of some.entries()) {
+        const current = decodeCursor(cursor, `of stream ${stream}`);
+        statuses.push(statusOf(stream, current, listed[index] as Parked));
+      }
+    }
+    return statuses;
+  };
+
   return {
     statusNow,
     async blocked() {
@@ -178,17 +195,10 @@ export function createStatusReader(context: CommandContext) {
           'cursors of a later version are not listed',
         );
       const readList = parts.beginListing?.();
-      const streams: StreamStatus[] = [];
-      for (let from = 0; from < found.length; from += listedAtOnce) {
-        const some = found.slice(from, from + listedAtOnce);
-        const names = some.map(({ stream }) => stream);
-        const listed = await (readList?.(names) ?? Promise.all(names.map(readParked)));
-        for (const [index, { stream, cursor }] of some.entries()) {
-          const current = decodeCursor(cursor, `of stream ${stream}`);
-          streams.push(statusOf(stream, current, listed[index] as Parked));
-        }
-      }
-      const others = await stuck(new Set(all.map(({ stream }) => stream)), readList);
+      const [streams, others] = await Promise.all([
+        statusesOf(found, readList),
+        stuck(new Set(all.map(({ stream }) => stream)), readList),
+      ]);
       return [...streams.filter((status) => !continuesByItself(status)), ...others];
     },
   };
