@@ -1,9 +1,10 @@
+import { recordsRead } from '../shared/backends/store/records-read.ts';
 import type { Clock } from '../shared/core/ports.ts';
 
 export type Progress = {
   /** Starts an activity. Its progress line appears once the activity has taken two seconds. */
   begin(what: string): void;
-  /** Sets the current step, which the progress line shows. */
+  /** Sets the current step, which the progress line shows in place of the records read. */
   say(step: string): void;
   /** Prints a line of the command's own output above the progress line. */
   print(line: string): void;
@@ -22,6 +23,8 @@ export type ProgressParts = {
 };
 
 const showAfterMs = 2_000;
+/** A command that has read fewer is waiting for something else. */
+const fewestShownRecords = 1_000;
 const everyMs = 1_000;
 const clearLine = '\r\u001b[K';
 
@@ -35,9 +38,15 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
     if (isShown) terminal?.(clearLine);
     isShown = false;
   };
+  let records = 0;
+  const count = (read: unknown) => {
+    records += Number(read);
+  };
+  if (terminal) recordsRead.subscribe(count);
   const show = () => {
+    const detail = step || (records < fewestShownRecords ? '' : `${records} records read`);
     terminal?.(
-      `${clearLine}${what}${step && `, ${step}`} (${Math.round((clock.monotonicMs() - fromMs) / 1_000)} s)`,
+      `${clearLine}${what}${detail && `, ${detail}`} (${Math.round((clock.monotonicMs() - fromMs) / 1_000)} s)`,
     );
     isShown = true;
     cancel = clock.after(everyMs, show);
@@ -65,6 +74,7 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
       return result;
     },
     end() {
+      recordsRead.unsubscribe(count);
       cancel?.();
       clear();
     },

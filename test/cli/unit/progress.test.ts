@@ -1,5 +1,6 @@
 import { expect, test } from 'vitest';
 import { createProgress } from '../../../src/cli/progress.ts';
+import { recordsRead } from '../../../src/shared/backends/store/records-read.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 const clear = '\r\u001b[K';
@@ -35,6 +36,21 @@ test('after two seconds, a progress line updates every second and is cleared at 
   expect(written).toEqual([
     `${clear}doctor: looking (2 s)`,
     `${clear}doctor: looking, asking for topics (3 s)`,
+    clear,
+  ]);
+});
+
+test('without a step, the line counts the records read once they are many', async () => {
+  const { progress, time, written } = setUp();
+  progress.begin('delay: reading');
+  recordsRead.publish(600);
+  await time.advance(2_000);
+  recordsRead.publish(600);
+  await time.advance(1_000);
+  progress.end();
+  expect(written).toEqual([
+    `${clear}delay: reading (2 s)`,
+    `${clear}delay: reading, 1200 records read (3 s)`,
     clear,
   ]);
 });

@@ -5,6 +5,7 @@ import { deadLetterCommandsOf } from '../../../src/operator/dead-letters/runtime
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { deadLetterPartsOf } from '../../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
+import { recordsRead } from '../../../src/shared/backends/store/records-read.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { DeadLetterFilter } from '../../../src/shared/failures/dead-letters/filter.ts';
@@ -55,6 +56,24 @@ describe('groups', () => {
     expect(await queries.deadLetter(idOf(1))).toMatchObject(failure('TypeError'));
     expect(await queries.deadLetter(idOf(3))).toBeUndefined();
     expect(await queries.latestOfDeadLetterGroup(group)).toMatchObject({ id: idOf(2) });
+  });
+
+  test('a long scan reads each dead letter once, and reports the reads for a progress line', async () => {
+    const { ptk, store, add } = await opened();
+    await add(failure('TypeError'));
+    await storedIn(ptk, 'dead-letters').copyTo(
+      Array.from({ length: 2_499 }, (_, n) => idOf(100 + n)),
+    );
+    let reported = 0;
+    const count = (read: unknown) => {
+      reported += Number(read);
+    };
+    recordsRead.subscribe(count);
+    onTestFinished(() => void recordsRead.unsubscribe(count));
+    const found = await readDeadLetterGroups({ store }, { reads: 5_000 });
+    expect(found.groups).toMatchObject([{ cause: expect.any(String), count: { count: 2_500 } }]);
+    expect(found.reads).toBeLessThan(2_600);
+    expect(reported).toBeGreaterThanOrEqual(2_500);
   });
 
   test('a rare group is found beside a large one, and their size does not add reads', async () => {

@@ -100,6 +100,7 @@ export function createCrawler(stage: Stage, onTiming: (name: string, timing: Tim
         // Work in the background would slow the next pages, and use up that of the bulk commands.
         await running.stop();
         running = await startConsole(stage);
+        await request(running.url, { path: '' });
       }
     } finally {
       await running.stop();

@@ -31,7 +31,8 @@ export async function multiplyInPostgres(url: string, samples: readonly Sample[]
         return `coalesce(nullif(${renamed(value)}, t.id), left(${hashOf('t.id || n')}, length(t.id)))`;
       if (column === 'version') return 'gen_random_uuid()';
       // Real rows do not share one instant. A due time must equal that of its record.
-      if (column === 'written_at' || column === 'blocked_at') return `${value} - n * interval '1 microsecond'`;
+      if (column === 'written_at' || column === 'blocked_at')
+        return `${value} - n * interval '1 microsecond'`;
       return type === 'text' ? renamed(value) : value;
     };
     return `WITH old AS MATERIALIZED (SELECT ${named(forms)}),

@@ -1,4 +1,5 @@
 import type { Query, QuerySnapshot } from '@google-cloud/firestore';
+import { recordsRead } from '../store/records-read.ts';
 import { limitOf, observingResume, withOrderFields } from './internals.ts';
 
 export type QueryResult = Pick<QuerySnapshot, 'docs' | 'readTime'>;
@@ -12,10 +13,12 @@ export type QueryResult = Pick<QuerySnapshot, 'docs' | 'readTime'>;
  * - The client miscalculates the remaining limit. It counts progress reports as documents, so a
  *   caller would take a short page for the last page. Version 7 also treats a limit of 0 as no limit.
  */
-export function runQuery(query: Query): Promise<QueryResult> {
+export async function runQuery(query: Query): Promise<QueryResult> {
   const resumable = withOrderFields(query);
   const limit = limitOf(query);
-  return limit === undefined ? resumable.get() : runLimited(resumable, limit);
+  const result = await (limit === undefined ? resumable.get() : runLimited(resumable, limit));
+  recordsRead.publish(result.docs.length);
+  return result;
 }
 
 async function runLimited(query: Query, limit: number): Promise<QueryResult> {

@@ -1,6 +1,7 @@
 import { closedConnection } from '../../core/errors.ts';
 import { jittered, pause } from '../../core/time.ts';
 import type { DatabaseParts } from '../store/database.ts';
+import { recordsRead } from '../store/records-read.ts';
 import { serverClock } from './clock.ts';
 import { createChanges } from './connection/changes.ts';
 import type { Driver, Queryable } from './connection/driver.ts';
@@ -74,6 +75,7 @@ export function serverOf<Client extends Queryable>(
         const rows = await driver.query(statement);
         onResponse();
         if (rows[0]?.now) clock.observe(Number(rows[0].now), sentAtMs);
+        recordsRead.publish(rows.length);
         return rows;
       } catch (error) {
         // Where SERIALIZABLE is the default, single statements conflict too.

@@ -1,11 +1,12 @@
 import pg from 'pg';
-import { expect, test } from 'vitest';
+import { expect, inject, onTestFinished, test, vi } from 'vitest';
+import { runCli } from '../../../../src/cli/program.ts';
 import { deadLetter } from '../../../../src/entry/index.ts';
 import { silentLog } from '../../../../src/testing/doubles.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { begun, postgresConnections } from '../../../support/databases/postgres-connections.ts';
 
-const { begin } = postgresConnections();
+const { begin, emulator } = postgresConnections();
 
 type Plan = Record<string, unknown> & { readonly Plans?: readonly Plan[] };
 
@@ -43,10 +44,11 @@ async function incident(blocked: number) {
   await operator.subscribe('orders', handle, { retry: { attempts: 1 } });
   return {
     ptk: operator,
+    schema,
     dropIndex: () => rows(`drop index ${schema}.dead_letters_stream`),
     addLetters: (count: number) =>
-      rows(`insert into ${schema}.dead_letters (id, version, created_at, written_at, state, consumer, stream, record)
-        select md5(n::text), version, created_at, written_at, state, consumer, '', record
+      rows(`insert into ${schema}.dead_letters (id, version, created_at, written_at, state, consumer, subscription, reason, stream, record)
+        select md5(n::text), version, created_at, written_at, state, consumer, subscription, reason, '', record
         from ${schema}.dead_letters, generate_series(1, ${count}) n`),
     /** The statements of `work` on a table, and the dead letters that they touch. */
     async costOf<T>(table: string, work: () => Promise<T>) {
@@ -106,4 +108,25 @@ test('the list of blocked streams reads no dead letter, and takes no statement f
   expect(result[7]).toMatchObject({ diagnosis, parked, lowestParked });
   for (const table of ['cursors', 'parked'])
     expect((await costOf(table, list)).statements).toBeLessThan(30);
+});
+
+test('status diagnoses only the first blocked streams, and counts a large group without reading it', async () => {
+  const { ptk, schema, addLetters } = await incident(200);
+  await ptk.close();
+  await addLetters(25_000);
+  const query = vi.spyOn(pg.Client.prototype, 'query');
+  onTestFinished(() => query.mockRestore());
+  const environment = {
+    ...emulator().env,
+    GOOGLE_CLOUD_PROJECT: ptk.projectId,
+    DATABASE_URL: inject('postgresUrl'),
+    DATABASE_SCHEMA: schema,
+  };
+  const lines: string[] = [];
+  await runCli(['status'], environment, (line) => void lines.push(line));
+  expect(lines.join('\n')).toMatch(/200 streams.*25001 dead letters/s);
+  const countOf = (table: string) =>
+    query.mock.calls.filter((call) => statementIn(call).text.includes(`.${table} t`)).length;
+  expect(countOf('streams')).toBeLessThan(150);
+  expect(countOf('dead_letters')).toBeLessThan(50);
 });
