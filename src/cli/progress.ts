@@ -1,4 +1,4 @@
-import { recordsRead } from '../shared/backends/store/records-read.ts';
+import { recordsRead } from '../shared/backends/records-read.ts';
 import type { Clock } from '../shared/core/ports.ts';
 
 export type Progress = {

@@ -25,20 +25,23 @@ export type FifoCommandParts = {
    * sweep runs the message.
    */
   readonly bring?: (message: Message) => Promise<void>;
-  /** If set, the status of one stream includes a `diagnosis`. */
-  readonly diagnose?: (stream: string) => Promise<Diagnosis>;
   /**
-   * If set, `blocked` includes diagnoses, and omits healthy streams, such as those waiting for a
-   * delayed message. Each listing calls it once.
+   * If set, each status includes a `diagnosis`, and `blocked` omits healthy streams, such as those
+   * waiting for a delayed message.
    */
-  readonly beginListing?: () => (streams: readonly string[]) => Promise<readonly ListedStream[]>;
+  readonly diagnose?: (stream: string) => Promise<Diagnosis>;
   readonly options?: Partial<Options<typeof fifoOptions>>;
+};
+
+export type ListingParts = FifoCommandParts & {
+  /** Replaces `diagnose` in `blocked`, to read many streams together. Each listing calls it once. */
+  readonly beginListing?: () => (streams: readonly string[]) => Promise<readonly ListedStream[]>;
 };
 
 export type CommandContext = ReturnType<typeof commandContextOf>;
 
 /** The parts of the commands, with option defaults applied and a timeout on every store call. */
-export function commandContextOf(parts: FifoCommandParts) {
+export function commandContextOf(parts: ListingParts) {
   const { consumer, system, log, deadLetters } = parts;
   const options = readOptions(fifoOptions, parts.options);
   const store = timedCursors(parts.store, system.clock, options.storeTimeoutMs);

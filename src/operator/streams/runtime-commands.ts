@@ -25,7 +25,7 @@ import { sourcesOf } from '../diagnosis/runtime-sources.ts';
 import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
 import { createBulkCommands } from './blocked-streams.ts';
 import { createFifoCommands, type FifoCommands } from './commands.ts';
-import type { FifoCommandParts } from './context.ts';
+import type { FifoCommandParts, ListingParts } from './context.ts';
 
 export type StreamCommands = Pick<ReturnType<typeof streamCommandsOf>, 'commands' | 'redeliver'>;
 
@@ -129,7 +129,7 @@ export function streamCommandsOf(
       const { storeTimeoutMs } = readOptions(fifoOptions, options);
       const inTime = <T>(diagnosis: Promise<T>) =>
         withTimeout(system.clock, storeTimeoutMs, 'the diagnosis', diagnosis);
-      return createFifoCommands({
+      const parts: ListingParts = {
         consumer,
         system,
         log,
@@ -142,7 +142,8 @@ export function streamCommandsOf(
         deadLetters: deadLettersFor(consumer, subscription),
         ...more,
         options,
-      });
+      };
+      return createFifoCommands(parts);
     },
 
     redeliver: (message: Message): Promise<void> => newRedeliver()(message),

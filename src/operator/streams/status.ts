@@ -13,7 +13,7 @@ import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { streamRetryAtMs, streamState, triedMs } from '../../shared/fifo/decide-state.ts';
 import { decodeCursor } from '../../shared/fifo/decode.ts';
 import type { FifoStore, StreamPosition } from '../../shared/fifo/store.ts';
-import type { CommandContext, FifoCommandParts } from './context.ts';
+import type { CommandContext } from './context.ts';
 
 /** A consumer's position and state in a stream. */
 export type StreamStatus = {
@@ -54,7 +54,7 @@ export type StreamStatus = {
   } | null;
   /**
    * If several databases publish the stream: the names under which the consumer orders the other
-   * origins. Every command accepts them as a stream. A list of streams leaves them out.
+   * origins. Every command accepts them as a stream. `streams.blocked` leaves them out.
    */
   readonly furtherOrigins?: readonly string[];
   /** Why the stream is waiting, and which action is safe. */
@@ -65,13 +65,13 @@ export type StreamStatus = {
 type Parked = {
   readonly parked: number;
   readonly lowest: Awaited<ReturnType<FifoStore['lowest']>>;
-  readonly diagnosis?: Diagnosis;
+  readonly diagnosis?: Diagnosis | undefined;
 };
-type ReadList = ReturnType<NonNullable<FifoCommandParts['beginListing']>>;
+type ReadList = (streams: readonly string[]) => Promise<readonly Parked[]>;
 
-/** How many blocked streams are read together. */
+/** How many blocked streams `beginListing` reads together. */
 const listedAtOnce = 200;
-/** How many other streams are checked concurrently. */
+/** How many streams are otherwise read concurrently. */
 const streamsAtOnce = 50;
 /** A sweep postpones a stream by at most an hour. */
 const aheadMs = 3_600_000;
@@ -91,6 +91,11 @@ export function createStatusReader(context: CommandContext) {
     ]);
     return { parked, lowest };
   };
+
+  const readDiagnosed = async (stream: string): Promise<Parked> => ({
+    ...(await readParked(stream)),
+    diagnosis: await parts.diagnose?.(stream),
+  });
 
   const statusOf = (
     stream: string,
@@ -118,18 +123,13 @@ export function createStatusReader(context: CommandContext) {
       skipped: cursor.skipped.length,
       parked,
       lowestParked,
+      ...(diagnosis?.furtherOrigins && { furtherOrigins: diagnosis.furtherOrigins }),
       ...(diagnosis && { diagnosis }),
     };
   };
 
-  const statusNow = async (stream: string): Promise<StreamStatus> => {
-    const current = await readCursor(context, stream);
-    const status = statusOf(stream, current, await readParked(stream));
-    if (!parts.diagnose) return status;
-    const diagnosis = await parts.diagnose(stream);
-    const { furtherOrigins } = diagnosis;
-    return { ...status, ...(furtherOrigins && { furtherOrigins }), diagnosis };
-  };
+  const statusNow = async (stream: string) =>
+    statusOf(stream, await readCursor(context, stream), await readDiagnosed(stream));
 
   /**
    * Unblocked streams that have parked messages, and whose next message has been missing or
@@ -137,13 +137,14 @@ export function createStatusReader(context: CommandContext) {
    */
   const stuck = async (
     blocked: ReadonlySet<string>,
-    readList: ReadList | undefined,
+    readList: ReadList,
   ): Promise<StreamStatus[]> => {
     const found: StreamStatus[] = [];
     const addIfStuck = async ({ stream }: Pick<StreamPosition, 'stream'>): Promise<void> => {
       if (blocked.has(stream)) return;
       const current = await readCursor(context, stream);
-      const status = statusOf(stream, current, await readParked(stream));
+      const parked = await readParked(stream);
+      const status = statusOf(stream, current, parked);
       const waitsMs = status.lowestParked ? clock.nowMs() - status.lowestParked.parkedAtMs : 0;
       // A stream whose first message is missing has no cursor yet.
       // Protection: a stream whose first message is missing is listed.
@@ -154,9 +155,9 @@ export function createStatusReader(context: CommandContext) {
       const isFailing = waitsMs > 0 && status.triedMs >= gapTimeoutMs;
       const cannotPublish = current && failedPublishOf(current.record);
       if (status.blocked || !(isFailing || isMissing || cannotPublish)) return;
-      const diagnosis = (await readList?.([stream]))?.[0]?.diagnosis;
-      if (!diagnosis) found.push(status);
-      else if (diagnosis.level === 'problem') found.push({ ...status, diagnosis });
+      const diagnosis = (await readList([stream]))[0]?.diagnosis;
+      if ((diagnosis?.level ?? 'problem') === 'problem')
+        found.push(statusOf(stream, current, { ...parked, diagnosis }));
     };
     // Look ahead to include streams that a sweep has just postponed.
     await forEachConcurrently(
@@ -169,13 +170,14 @@ export function createStatusReader(context: CommandContext) {
 
   const statusesOf = async (
     all: Awaited<ReturnType<FifoStore['blockedStreams']>>,
-    readList: ReadList | undefined,
+    readList: ReadList,
   ): Promise<StreamStatus[]> => {
     const statuses: StreamStatus[] = [];
-    for (let from = 0; from < all.length; from += listedAtOnce) {
-      const some = all.slice(from, from + listedAtOnce);
+    const size = parts.beginListing ? listedAtOnce : streamsAtOnce;
+    for (let from = 0; from < all.length; from += size) {
+      const some = all.slice(from, from + size);
       const names = some.map(({ stream }) => stream);
-      const listed = await (readList?.(names) ?? Promise.all(names.map(readParked)));
+      const listed = await readList(names);
       for (const [index, { stream, cursor }] of some.entries()) {
         const current = decodeCursor(cursor, `of stream ${stream}`);
         statuses.push(statusOf(stream, current, listed[index] as Parked));
@@ -194,7 +196,8 @@ export function createStatusReader(context: CommandContext) {
           { consumer, left: all.length - found.length },
           'cursors of a later version are not listed',
         );
-      const readList = parts.beginListing?.();
+      const readList: ReadList =
+        parts.beginListing?.() ?? ((names) => Promise.all(names.map(readDiagnosed)));
       const [streams, others] = await Promise.all([
         statusesOf(found, readList),
         stuck(new Set(all.map(({ stream }) => stream)), readList),

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { createProgress } from '../../../src/cli/progress.ts';
-import { recordsRead } from '../../../src/shared/backends/store/records-read.ts';
+import { recordsRead } from '../../../src/shared/backends/records-read.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';
 
 const clear = '\r\u001b[K';

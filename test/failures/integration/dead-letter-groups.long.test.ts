@@ -5,7 +5,7 @@ import { deadLetterCommandsOf } from '../../../src/operator/dead-letters/runtime
 import { configOf } from '../../../src/runtime/config/config.ts';
 import { deadLetterPartsOf } from '../../../src/runtime/context/dead-letters.ts';
 import { openRuntime } from '../../../src/runtime/open.ts';
-import { recordsRead } from '../../../src/shared/backends/store/records-read.ts';
+import { recordsRead } from '../../../src/shared/backends/records-read.ts';
 import { ToolkitError } from '../../../src/shared/core/errors.ts';
 import { hash } from '../../../src/shared/core/message.ts';
 import type { DeadLetterFilter } from '../../../src/shared/failures/dead-letters/filter.ts';

@@ -17,8 +17,6 @@ import { createFifo } from '../../../src/low-level/fifo.ts';
 import { createOutbox } from '../../../src/low-level/outbox.ts';
 import { createRelay } from '../../../src/low-level/relay.ts';
 import { diagnoseStream } from '../../../src/operator/diagnosis/read-stream.ts';
-import { readStreamList } from '../../../src/operator/diagnosis/read-stream-list.ts';
-import { beginReading } from '../../../src/operator/diagnosis/reading.ts';
 import type { ReadResult, Sources } from '../../../src/operator/diagnosis/sources.ts';
 import { createFifoCommands } from '../../../src/operator/streams/commands.ts';
 import { calendar } from '../../../src/shared/backends/calendar.ts';
@@ -150,7 +148,6 @@ export async function consoleWorlds(indexes = shippedIndexes) {
           store: store.cursors,
           deadLetters,
           diagnose: (stream) => diagnoseStream(sources, consumer, stream),
-          beginListing: () => (streams) => readStreamList(beginReading(sources), consumer, streams),
         }),
       /** A client for delayed messages with ids. Its scheduler creates no tasks. */
       delays: (): Delays =>

@@ -75,7 +75,13 @@ export function createCrawler(stage: Stage, onTiming: (name: string, timing: Tim
     const signal = AbortSignal.timeout(stage.limitMs);
     const post = form && { method: 'POST', body: form, headers: { origin: new URL(url).origin } };
     try {
-      const response = await fetch(url + path, { signal, ...post });
+      let response = await fetch(url + path, { signal, redirect: 'manual', ...post });
+      const location = response.headers.get('location');
+      if (location !== null) {
+        const cookies = response.headers.getSetCookie().map((line) => line.split(';')[0]);
+        const headers = { cookie: cookies.join('; ') };
+        response = await fetch(new URL(location, response.url), { signal, headers });
+      }
       for (const target of targetsIn(await response.text(), response.url.slice(url.length)))
         add(target);
       const failure = response.status >= 500 ? `status ${response.status}` : undefined;

@@ -1,5 +1,5 @@
 import type { Query, QuerySnapshot } from '@google-cloud/firestore';
-import { recordsRead } from '../store/records-read.ts';
+import { recordsRead } from '../records-read.ts';
 import { limitOf, observingResume, withOrderFields } from './internals.ts';
 
 export type QueryResult = Pick<QuerySnapshot, 'docs' | 'readTime'>;

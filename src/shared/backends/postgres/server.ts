@@ -1,7 +1,7 @@
 import { closedConnection } from '../../core/errors.ts';
 import { jittered, pause } from '../../core/time.ts';
+import { recordsRead } from '../records-read.ts';
 import type { DatabaseParts } from '../store/database.ts';
-import { recordsRead } from '../store/records-read.ts';
 import { serverClock } from './clock.ts';
 import { createChanges } from './connection/changes.ts';
 import type { Driver, Queryable } from './connection/driver.ts';
