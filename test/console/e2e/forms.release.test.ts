@@ -224,10 +224,10 @@ test('the emulator’s forms keep refused input, and accept now and durations', 
 });
 
 test('after a click on a summary chip, a result is in view, and a retry names the pause that delays it', async () => {
-  const ptk = await withDeadLetters(['a']);
+  const ptk = await withDeadLetters(['a', 'b']);
   await ptk.subscriptions.pause('billing');
   const page = await open((await consoleOf(ptk)).url, { viewport: { width: 390, height: 400 } });
-  await page.getByRole('link', { name: 'Dead letters: 1' }).click();
+  await page.getByRole('link', { name: 'Dead letters: 2' }).click();
   await press(page, 'Retry all');
   expect(await outcomeOf(page)).toContain('The subscription billing is paused');
   await page.goto('dead-letters?key=+a+');
@@ -235,7 +235,7 @@ test('after a click on a summary chip, a result is in view, and a retry names th
   expect(await outcomeOf(page)).toContain('The subscription billing is paused');
 
   await page.goto('./');
-  await page.getByRole('link', { name: 'Paused subscriptions: 1' }).click();
+  await page.getByRole('link', { name: 'Dead letters: 1' }).click();
   await press(page, 'Resume');
   expect((await page.locator('.outcome').boundingBox())?.y).toBeGreaterThanOrEqual(0);
 });
