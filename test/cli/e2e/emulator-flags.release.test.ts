@@ -57,7 +57,8 @@ const ask = async (address: string, path: string, method = 'GET', body?: string)
 
 describe('pubsub-toolkit emulator: bad input ends with one sentence and exit code 2', () => {
   const refused = async (...args: string[]) => {
-    const { code, stdout, stderr } = await emulatorCommand(...anyPorts, ...args).ended;
+    const otherPorts = anyPorts.filter((port) => !port.startsWith(`${args[0]}=`));
+    const { code, stdout, stderr } = await emulatorCommand(...otherPorts, ...args).ended;
     expect({ code, stdout }).toEqual({ code: 2, stdout: '' });
     expect(stderr.trim().split('\n')).toHaveLength(1);
     return stderr.trim();

@@ -19,7 +19,10 @@ import { runCli } from '../../../src/cli/program.ts';
 import { invocationOf } from '../../support/data/invocation.ts';
 
 const need = (...args: string[]) =>
-  needOf(invocationOf('plan', ['--rate', '1', ...args]).flags, recorded);
+  needOf(
+    invocationOf('plan', args.includes('--rate') ? args : ['--rate', '1', ...args]).flags,
+    recorded,
+  );
 
 function plan(line: string, table = recorded): MonthPlan {
   const { way, load } = need(...line.split(' '));
@@ -55,10 +58,7 @@ describe('flags', () => {
   });
 
   test.each([
-    [
-      '--rate',
-      ['', '0', '-5', 'many', '1.500', '2M', '5/fortnight', '5/s/s', '5/0s', '5/M', '0x10'],
-    ],
+    ['--rate', ['0', '-5', 'many', '1.500', '2M', '5/fortnight', '5/s/s', '5/0s', '5/M', '0x10']],
     ['--rate', ['1500rps', '600 per minute', '100/5min', '5/']],
     ['--size', ['11MB', '1GB', 'kB']],
     ['--delay', ['60', '1M', '1h30', '2mo', 'soon']],

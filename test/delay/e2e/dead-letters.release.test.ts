@@ -140,7 +140,8 @@ test('a handler-less function that may only read the database uses the topic, an
   const { log } = await startDelay({ ...env, ...handlerLess });
   await publish({ 'ptk-delay-ms': 'soon' });
   await untilAcked();
-  expect([await list(), held('dead').length]).toEqual([[], 1]);
+  await expect(list()).rejects.toThrow('holds no toolkit records');
+  expect(held('dead')).toHaveLength(1);
   expect(log).toContainEqual(
     expect.objectContaining({
       message: 'dead letters are not stored in the database',

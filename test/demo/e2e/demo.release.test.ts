@@ -21,7 +21,7 @@ describe('demo', { timeout: 600_000 }, () => {
   test.each(searchSize({ usual: ['SIGINT'], search: ['SIGTERM', 'SIGINT'] }))(
     'ended by %s it leaves no process behind',
     async (signal) => {
-      const child = spawn(process.execPath, [...demoArgs, '--chaos', '0'], {
+      const child = spawn(process.execPath, demoArgs('--chaos', '0'), {
         detached: true,
         stdio: ['ignore', 'ignore', 'pipe'],
       });

@@ -9,7 +9,7 @@ test('in production mode, with faults and a kill -9, every webhook has its effec
   const lines: string[] = [];
   const summary = Promise.withResolvers<void>();
   const { child, ended } = startNode(
-    { args: [...demoArgs, '--production', '--keep'], env: {} },
+    { args: demoArgs('--production', '--keep'), env: {} },
     (line) => lines.push(line) && line.endsWith('until Ctrl-C') && summary.resolve(),
   );
   onTestFinished(async () => {

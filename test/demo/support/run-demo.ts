@@ -11,18 +11,23 @@ const sample = new URL('./demo-sample.ts', import.meta.url).href;
  * The number of webhooks, and the arguments for Node. The long tests already run the whole demo, so
  * the tests of its flags use a sample of the webhooks, with twice the rate of faults.
  */
-export const { webhooks, demoArgs } = searchSize({
-  usual: {
-    webhooks: 52,
-    demoArgs: ['--import', sample, cli, 'demo', '--seed', `${seed}`, '--chaos', '1'],
-  },
-  search: { webhooks: 329, demoArgs: [cli, 'demo', '--seed', `${seed}`] },
+const size = searchSize({
+  usual: { webhooks: 52, node: ['--import', sample], chaos: ['--chaos', '1'] },
+  search: { webhooks: 329, node: [], chaos: [] },
 });
+export const { webhooks } = size;
+
+export const demoArgs = (...flags: string[]): string[] => [
+  ...size.node,
+  ...[cli, 'demo', '--seed', `${seed}`],
+  ...(flags.includes('--chaos') ? [] : size.chaos),
+  ...flags,
+];
 
 /** Runs the built demo, and returns its exit code and its summary. */
 export async function runDemo(...flags: string[]) {
   const lines: string[] = [];
-  const { child, ended } = startNode({ args: [...demoArgs, ...flags], env: {} }, (line) =>
+  const { child, ended } = startNode({ args: demoArgs(...flags), env: {} }, (line) =>
     lines.push(line),
   );
   onTestFinished(() => void child.kill('SIGTERM'));

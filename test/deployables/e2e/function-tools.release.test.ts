@@ -118,7 +118,8 @@ test("a redrive runs a function's refused message as a retry, and its copy stays
 });
 
 test('a pause fails for push endpoints that do not follow it, and doctor expects no keys of the delay function', async () => {
-  const { pubsub } = await connectedAnew({ create: true });
+  const ptk = await connectedAnew({ create: true });
+  const { pubsub } = ptk;
   await pubsub.createTopic('orders');
   for (const name of ['ptk-delay', 'ptk-dedup', 'other'])
     await pubsub.createSubscription('orders', name, {
@@ -132,6 +133,7 @@ test('a pause fails for push endpoints that do not follow it, and doctor expects
   expect
     .soft(await command('doctor'))
     .toEqual([0, expect.stringContaining('subscription ptk-delay')]);
+  await ptk.subscribe('audit', () => {});
   for (const name of ['ptk-delay', 'ptk-dedup'])
     await expect(command('subscriptions', 'pause', name)).rejects.toThrow('cannot be paused');
   expect(await command('subscriptions', 'pause', 'other')).toEqual([

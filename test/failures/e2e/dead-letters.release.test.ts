@@ -328,7 +328,7 @@ describe('the commands', () => {
       'needs an id, --group, a filter or --all',
     );
     await expect(command('dead-letters discard --reason attempts')).rejects.toThrow(
-      'this would discard 3 dead letters',
+      /add --yes.*\nThis would discard 3 dead letters/,
     );
     expect((await command('dead-letters retry --all --dry-run --json')).last()).toEqual({
       deadLetters: { selected: 3 },
@@ -426,6 +426,7 @@ describe('the commands', () => {
 
   test('a copy whose record is not in this database waits to be imported', async () => {
     const ptk = await connectedAnew();
+    await ptk.subscribe('billing', () => {});
     const source = `projects/${ptk.projectId}/subscriptions/billing`;
     const attributes = {
       'ptk-dead-reason': 'attempts',
@@ -486,6 +487,7 @@ describe('the commands', () => {
     await ptk.pubsub.createSubscription('dead-letters', 'dead-letters', {
       retryPolicy: { minimumBackoff: hidden, maximumBackoff: hidden },
     });
+    await ptk.subscribe('billing', () => {});
     await giveUp(ptk, 'billing', 'a');
     expect((await command('dead-letters groups')).text).toContain(
       'Not checked: dead-letters: it has a retry policy',

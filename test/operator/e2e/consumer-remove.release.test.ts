@@ -156,7 +156,7 @@ test("with --yes, a subscription's name removes nothing and leads to its consume
 
 test("the toolkit's own consumers cannot be removed", async () => {
   const stage = await openStage(0);
-  await stage.start();
+  await (await stage.start()).subscribe('billing', () => {});
   await expect(stage.cli('consumer', 'remove', 'ptk-release', '--yes', '--force')).rejects.toThrow(
     'own consumer',
   );
