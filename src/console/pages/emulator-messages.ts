@@ -1,3 +1,4 @@
+import type { HistoryEvent } from '../../emulator/pubsub/history.ts';
 import type { Emulator } from '../../emulator/server.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
@@ -8,7 +9,7 @@ import { emulatorOf } from './emulator-time.ts';
 import { readable } from './message-actions.ts';
 
 const perPage = 50;
-const outcomeReads = 200;
+const [mostKeys, outcomeReads] = [4, 60];
 
 const page: Page = async (view, query) => {
   const message = query.get('message');
@@ -69,9 +70,19 @@ async function life(view: View, messageId: string): Promise<Html> {
 <h1>${named(messageId)}</h1>
 <div id="life" data-live>
 ${steps.length > 0 ? html`<ol class="steps">${steps}</ol>` : html`<p class="hint">No events. The emulator keeps only the last 10,000 events of all messages.</p>`}
-${events.length > 0 && (await outcomes(view, events[0]?.key?.trim() || messageId))}
+${await Promise.all(keysOf(events).map((key) => outcomes(view, key)))}
 </div>
 ${isHeld && form({ action: 'emulator.message', label: 'Show body', fields: { message: messageId } }, 'quiet')}`;
+}
+
+/** A message without a key of its own has one for each subscription. */
+function keysOf(events: readonly HistoryEvent[]): readonly string[] {
+  const own = events[0]?.key;
+  if (own?.trim()) return [own];
+  const keys = events
+    .filter(({ kind }) => kind === 'delivered')
+    .map(({ resource, messageId }) => `${resource}/${messageId}`);
+  return [...new Set(keys)].slice(0, mostKeys);
 }
 
 /** A worker also acks a message that it has stored for a retry, or as a dead letter. */
@@ -85,7 +96,7 @@ ${diagnosisOf(diagnosis, nowMs)}
 <div class="buttons">${linkTo('message', { key }, 'Open the message')}</div>
 </section>`,
   );
-  return lives.length > 0 && html`<h2>What became of key ${named(key)}</h2>${panels}`;
+  return lives.length > 0 && html`<h2>Key ${named(key)}</h2>${panels}`;
 }
 
 const linkOf = (resource: string, view: View) =>

@@ -19,10 +19,12 @@ export function ofEnded(
   facts: MessageFacts,
   passed: 'done' | 'skipped' | undefined,
 ): Finding | undefined {
-  const { place, delay, run, letter, erasedAtMs, withdrawnAtMs } = facts;
+  const { place, cursor, delay, run, letter, erasedAtMs, withdrawnAtMs } = facts;
   // The key of an ended message can be scheduled again.
   if (!place && !run && isActive(delay)) return undefined;
   const isOver = !run || passed !== undefined || isGivenUp(run.record);
+  // A replay may have rewound the stream since a retry handled the message.
+  if (letter && closingOf(letter) === 'handled' && cursor && !passed) return undefined;
   if (letter && (isOver || awaitsCopy(letter, run))) return ofClosed(letter);
   if (!isOver) return undefined;
   if (delay?.isErased) return ended('erased', delay.writtenAtMs);

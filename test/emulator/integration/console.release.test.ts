@@ -91,13 +91,16 @@ describe('the console on an emulator', () => {
     'shows the failure of an acked message with key "%s"',
     async (key) => {
       const ptk = await connectedAnew();
-      await ptk.subscribe('worker', () => Promise.reject(new RangeError()), { topic: 'orders' });
+      await ptk.subscribe('worker', () => Promise.reject(new RangeError()), {
+        topic: 'orders',
+        retry: { attempts: 1 },
+      });
       const pages = pagesOf();
       const { text } = await pages.press('emulator', 'Publish', { body: 'x', key });
       const life = `emulator-messages?message=${/\d{5,}/.exec(text)?.[0]}`;
       await expect
         .poll(() => pages.text(life))
-        .toMatch(/acked.*failed once.*RangeError.*Open the message/s);
+        .toMatch(/\nacked.*dead letter.*RangeError.*Open the message/s);
     },
   );
 

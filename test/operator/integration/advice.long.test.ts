@@ -210,7 +210,7 @@ describe('a stream that has passed a message without handling it', () => {
     expect((await cli('message', key)).text).toMatch(/^discarded (?!.*done)/s);
     expect((await cli('streams status', stream)).text).toContain('skipped or discarded');
     expect((await pageOf('message', { key })).texts('span', 'state')).toEqual(['discarded']);
-    expect((await pageOf('stream', { stream })).texts('li', 'skipped')).toEqual(['1 skipped']);
+    expect((await pageOf('stream', { stream })).texts('li', 'discarded')).toEqual(['1 discarded']);
   });
 
   test('is done once the retry has handled its dead letter', async () => {

@@ -246,6 +246,12 @@ describe('a message that its stream has passed without a dedup record', () => {
     ['discarded', { letter: closedAs('discarded') }, /^discarded .*was discarded\. $/, 5_000],
     ['redriven', { letter: closedAs('redriven') }, /^redriven /, 5_000],
     ['handled by a retry', { letter: closedAs('handled') }, /^done /, undefined],
+    [
+      'handled by a retry, and rewound since',
+      { letter: closedAs('handled'), cursor: cursor({ last: 1 }), entry },
+      /^undelivered /,
+      1,
+    ],
     ['closed without saying how', { letter: closedAs(undefined) }, /or sent again/, 5_000],
     ['closed again without saying how', { letter: closedAs('redriven', 1) }, /or sent/, 5_000],
   ])('%s', (_, facts, text, atMs) => {
