@@ -40,6 +40,8 @@ async function measure(
   };
   const run = async (lines: readonly string[]) => {
     for (const line of lines) {
+      // The emulator's Firestore has nothing to migrate.
+      if (line === 'migrate' && setup.store === 'firestore') continue;
       const args = line.split(' ').map((word) => operands[word] ?? word);
       const timing = await runCommand(stage, args);
       // A version may have no `--yes` for some commands.

@@ -346,6 +346,12 @@ const cases: [string, Partial<StreamFacts>, string, object?][] = [
     'undelivered waiting',
   ],
   [
+    'may be a dead letter that no index finds',
+    { entry: entry(), areLettersUnread: true },
+    'not-delivered problem',
+    { notChecked: [{ why: expect.stringContaining('migrate') }] },
+  ],
+  [
     'may have been rescheduled',
     { entry: entry({ dueAtMs: ago(20) }), isDelayUnknown: true },
     'not-delivered problem',
