@@ -1,5 +1,7 @@
 import { textOf } from './errors.ts';
 import type { Log, Meter } from './ports.ts';
+import { createStackFilter } from './repeated-stacks.ts';
+import { system } from './time.ts';
 
 // A user's logger, meter and tracer only observe, so their errors must not reach the code that
 // calls them. Each is wrapped once, where the toolkit accepts it.
@@ -49,13 +51,14 @@ function wrapOnce<T extends object>(wrappers: WeakMap<T, T>, observer: T, wrap: 
 const guardedLogs = new WeakMap<Log, Log>();
 const guardedMeters = new WeakMap<Meter, Meter>();
 
-/** A log whose methods never throw or reject. */
+/** A log whose methods never throw or reject, and which repeats a stack once a minute. */
 export const guardedLog = (log: Log): Log =>
   wrapOnce(guardedLogs, log, () => {
     const guard = createGuard('logger');
+    const withoutRepeatedStack = createStackFilter(system.clock);
     // Pino replaces its methods when its level changes, so each call looks the method up.
     const at = (level: keyof Log) => (fields: object, text: string) =>
-      void guard(() => log[level](fields, text));
+      void guard(() => log[level](withoutRepeatedStack(text, fields), text));
     return { debug: at('debug'), info: at('info'), warn: at('warn'), error: at('error') };
   });
 
