@@ -75,7 +75,7 @@ export type ExecutorOptions = Partial<ResultRules> & {
   readonly subscription?: string;
   readonly middleware?: readonly Middleware[];
   /** Called once for each message whose attempt has ended. */
-  readonly count?: (outcome: 'handled' | 'failed') => void;
+  readonly count?: (outcome: 'handled' | 'failed', job: Job) => void;
   /** Must not throw. */
   readonly onError?: (error: unknown, jobs: Jobs, next: FailedCall['next']) => void;
 };
@@ -247,6 +247,8 @@ export function createExecutor(
 
   async function call(jobs: Jobs, permit: Permit, transaction: unknown): Promise<Outcome[]> {
     const [first] = jobs;
+    const nowMs = clock.nowMs();
+    for (const job of jobs) job.startedAtMs = nowMs;
     const messages = jobs.map(({ input }) => input) as [Message, ...Message[]];
     const jobOf = isBatched ? finderIn(jobs) : () => first;
     const sends = send && createSends(send, transaction as never, (to) => jobOf(to, sendUsage));
@@ -394,7 +396,7 @@ export function createExecutor(
     if (job?.key !== undefined && !batch && (kind === 'done' || thrown))
       meter?.record('ptk.dedup.handled', { consumer, outcome: thrown ? 'failed' : 'processed' });
     if (job && !batch && kind !== 'deferred')
-      options.count?.(kind === 'done' ? 'handled' : 'failed');
+      options.count?.(kind === 'done' ? 'handled' : 'failed', job);
     const about = thrown && failureOf(thrown.error, rules.errorDetails);
     if (batch)
       log.info(

@@ -63,6 +63,8 @@ export type Job = {
   readonly hasOneAttempt?: boolean | undefined;
   /** The message in the form that the handler receives, once it is validated. */
   input?: Message;
+  /** When its handler was last called. */
+  startedAtMs?: number;
 };
 
 /** How an attempt ended, before any retry policy is applied. */

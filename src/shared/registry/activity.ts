@@ -1,32 +1,44 @@
-import type { Activity } from '../backends/store/services.ts';
+import type { Activity, Waits } from '../backends/store/services.ts';
 import type { Clock } from '../core/ports.ts';
-import { bucketMs, mergedActivity, noActivity } from './decide-activity.ts';
+import type { Job } from '../execution/job.ts';
+import { bucketMs, mergedActivity, mergedWaits, noActivity, waitOf } from './decide-activity.ts';
 
 const recentTickMs = 3_600_000;
+/** Measuring a wait parses attributes, which a busy worker should not do for every message. */
+const sampleEveryMs = 100;
 
 export type WorkerActivity = ReturnType<typeof createWorkerActivity>;
 
 /** What one worker of a subscription has done since it last wrote its registration. */
 export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
   let earlier = noActivity;
-  let open = { startMs: 0, handled: 0, failed: 0 };
+  let open = { startMs: 0, handled: 0, failed: 0, firstMs: 0 };
+  let waits: Waits | undefined;
+  let sampledAtMs = 0;
   let lastHandledMs = 0;
   let lastTickMs = 0;
   let isPaused = false;
   let onPause = () => {};
 
   const closeBucket = (nowMs: number): void => {
-    const buckets = open.handled + open.failed > 0 ? [open] : [];
+    const buckets = open.handled + open.failed > 0 ? [{ ...open, ...(waits && { waits }) }] : [];
     earlier = mergedActivity(earlier, { lastHandledMs, lastTickMs, buckets }, nowMs);
-    open = { startMs: Math.floor(nowMs / bucketMs) * bucketMs, handled: 0, failed: 0 };
+    open = { startMs: Math.floor(nowMs / bucketMs) * bucketMs, handled: 0, failed: 0, firstMs: 0 };
+    waits = undefined;
   };
 
   return {
-    count(outcome: 'handled' | 'failed'): void {
+    count(outcome: 'handled' | 'failed', job: Job): void {
       const nowMs = clock.nowMs();
       if (nowMs < open.startMs || nowMs >= open.startMs + bucketMs) closeBucket(nowMs);
       open[outcome] += 1;
-      if (outcome === 'handled') lastHandledMs = Math.floor(nowMs);
+      open.firstMs ||= Math.floor(nowMs);
+      if (outcome === 'failed') return;
+      lastHandledMs = Math.floor(nowMs);
+      const sample = Math.abs(nowMs - sampledAtMs) >= sampleEveryMs && waitOf(job, nowMs);
+      if (!sample) return;
+      sampledAtMs = nowMs;
+      waits = mergedWaits(waits, sample);
     },
     /** 0 if this worker has handled no message. */
     lastHandledMs: () => lastHandledMs,

@@ -1,4 +1,8 @@
-import type { Activity, ActivityBucket } from '../backends/store/services.ts';
+import type { Activity, ActivityBucket, Waits } from '../backends/store/services.ts';
+import { dueOf } from '../core/due.ts';
+import { attempted } from '../core/errors.ts';
+import { streamSourceOf } from '../core/message.ts';
+import type { Job } from '../execution/job.ts';
 
 export const bucketMs = 300_000;
 /** The last hour, and the bucket that is being filled. */
@@ -6,17 +10,64 @@ const keptBuckets = 13;
 
 export const noActivity: Activity = { lastHandledMs: 0, buckets: [] };
 
+/**
+ * The wait of a message that was just handled, as one sample. It counts from the publish time, or
+ * from the end of a delay: its own, or that of an earlier message of its stream.
+ * @returns `undefined` if the message has failed before, or has no publish time
+ */
+export function waitOf({ message, context, startedAtMs }: Job, nowMs: number): Waits | undefined {
+  const { attempt = 1, deliverySource, storedUntilMs } = context;
+  const isFirstAttempt = attempt === 1 && deliverySource !== 'deadLetter';
+  if (!isFirstAttempt || !message.publishTimeMs || startedAtMs === undefined) return undefined;
+  const readyAtMs = Math.max(
+    message.publishTimeMs,
+    attempted(() => dueOf(message)?.dueAtMs) ?? 0,
+    streamSourceOf(message)?.late?.untilMs ?? 0,
+    storedUntilMs ?? 0,
+  );
+  const ageAt = (atMs: number) => Math.max(Math.round(atMs - readyAtMs), 0);
+  return {
+    samples: 1,
+    meanMs: ageAt(startedAtMs),
+    atMs: Math.round(startedAtMs),
+    oldestMs: ageAt(nowMs),
+    oldestDeliveredMs: storedUntilMs === undefined ? ageAt(nowMs) : 0,
+  };
+}
+
+export function mergedWaits(one: Waits | undefined, other: Waits | undefined): Waits | undefined {
+  if (!one || !other) return one ?? other;
+  const samples = one.samples + other.samples;
+  const meanOf = (name: 'meanMs' | 'atMs') =>
+    one[name] + ((other[name] - one[name]) * other.samples) / samples;
+  return {
+    samples,
+    meanMs: meanOf('meanMs'),
+    atMs: meanOf('atMs'),
+    oldestMs: Math.max(one.oldestMs, other.oldestMs),
+    oldestDeliveredMs: Math.max(one.oldestDeliveredMs, other.oldestDeliveredMs),
+  };
+}
+
+function mergedBuckets(one: ActivityBucket, other: ActivityBucket): ActivityBucket {
+  const { startMs } = one;
+  const waits = mergedWaits(one.waits, other.waits);
+  return {
+    startMs,
+    handled: one.handled + other.handled,
+    failed: one.failed + other.failed,
+    firstMs: Math.min(one.firstMs ?? startMs, other.firstMs ?? startMs),
+    ...(waits && { waits }),
+  };
+}
+
 /** Adds the counts of a worker to those of the others, and drops the buckets that are too old. */
 export function mergedActivity(one: Activity, other: Activity, nowMs: number): Activity {
   const sums = new Map<number, ActivityBucket>();
-  for (const { startMs, handled, failed } of [...one.buckets, ...other.buckets]) {
-    if (Math.abs(nowMs - startMs) >= keptBuckets * bucketMs) continue;
-    const sum = sums.get(startMs);
-    sums.set(startMs, {
-      startMs,
-      handled: handled + (sum?.handled ?? 0),
-      failed: failed + (sum?.failed ?? 0),
-    });
+  for (const bucket of [...one.buckets, ...other.buckets]) {
+    if (Math.abs(nowMs - bucket.startMs) >= keptBuckets * bucketMs) continue;
+    const sum = sums.get(bucket.startMs);
+    sums.set(bucket.startMs, sum ? mergedBuckets(sum, bucket) : bucket);
   }
   const lastTickMs = Math.max(one.lastTickMs ?? 0, other.lastTickMs ?? 0);
   return {
@@ -28,6 +79,13 @@ export function mergedActivity(one: Activity, other: Activity, nowMs: number): A
 
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
 
+function waitsIn(stored: unknown): { readonly waits: Waits } | undefined {
+  const { samples, meanMs, atMs, oldestMs, oldestDeliveredMs } = Object(stored);
+  const waits = { samples, meanMs, atMs, oldestMs, oldestDeliveredMs };
+  const isValid = Object.values(waits).every((value) => Number.isFinite(value) && value >= 0);
+  return isValid && samples > 0 ? { waits } : undefined;
+}
+
 /** The valid part of the activity in a stored registration. */
 export function activityIn(record: unknown): Activity {
   const { lastHandledMs, lastTickMs, buckets } = Object(Object(record).activity);
@@ -37,7 +95,13 @@ export function activityIn(record: unknown): Activity {
     buckets: (Array.isArray(buckets) ? buckets : [])
       .map(Object)
       .filter(({ startMs, handled, failed }) => [startMs, handled, failed].every(isCount))
-      .map(({ startMs, handled, failed }) => ({ startMs, handled, failed })),
+      .map(({ startMs, handled, failed, firstMs, waits }) => ({
+        startMs,
+        handled,
+        failed,
+        ...(isCount(firstMs) && { firstMs }),
+        ...waitsIn(waits),
+      })),
   };
 }
 

@@ -64,11 +64,25 @@ export type Registration = {
   readonly delays: DelayRegistration | null;
 };
 
+/** How long a sample of the handled messages had waited for their first attempt (**wire**). */
+export type Waits = {
+  readonly samples: number;
+  /** The mean wait, and the mean time at which those attempts started. */
+  readonly meanMs: number;
+  readonly atMs: number;
+  /** The age of the oldest message when it was done, and of the oldest that was never stored. */
+  readonly oldestMs: number;
+  readonly oldestDeliveredMs: number;
+};
+
 /** Handler calls that ended in the five minutes from `startMs`, counted per message (**wire**). */
 export type ActivityBucket = {
   readonly startMs: number;
   readonly handled: number;
   readonly failed: number;
+  /** When the first of them ended. A stored bucket may lack it. */
+  readonly firstMs?: number;
+  readonly waits?: Waits;
 };
 
 /** What the workers of a subscription have done (**wire**). Times are by their own clocks. */
