@@ -1,6 +1,8 @@
+import { describeBacklog } from '../operator/diagnosis/describe-backlog.ts';
 import { toolkitCommand } from '../operator/diagnosis/toolkit-command.ts';
 import { operatorOf } from '../operator/operator.ts';
 import { isAny } from '../operator/overview/decide.ts';
+import { type Pace, rateText, trendText } from '../operator/overview/decide-pace.ts';
 import { oldestWithBlocked } from '../operator/overview/decide-wait.ts';
 import type { Counts, Overview, OverviewRow } from '../operator/overview/overview.ts';
 import type { Attention } from '../operator/reports/attention.ts';
@@ -63,11 +65,16 @@ export function runStatus(
     );
     const { nowMs } = first;
     const totals = { ...first.totals, blocked: lengthOf(attention.blocked) };
+    const backlogs = attention.problems.backlogs.filter(
+      ({ consumer }) => !consumer || (attention.only?.includes(consumer) ?? true),
+    );
     const place = whereOf(config);
     if (flags.json)
       print(
         printable(
-          JSON.stringify({ status: { place, nowMs, subscriptions: rows, totals, ...outcome } }),
+          JSON.stringify({
+            status: { place, nowMs, subscriptions: rows, totals, backlogs, ...outcome },
+          }),
         ),
       );
     else {
@@ -79,6 +86,7 @@ export function runStatus(
       for (const line of [
         placeLine(place),
         ...table,
+        ...backlogs.map((one) => printable(describeBacklog(one, ageText(nowMs - one.sinceMs)))),
         ...problemLines(outcome, located(toolkitCommand('status'), location)),
         ...summaryLines(outcome, true, true),
       ])
@@ -134,6 +142,11 @@ const overlapLines = (rows: readonly StatusRow[]): string[] => [
 const countText = (counted: Count | undefined): string =>
   counted ? `${counted.count}${counted.isMore ? '+' : ''}` : '?';
 
+function waitText(pace: Pace, nowMs: number): string {
+  const trend = trendText(pace, nowMs, ageText);
+  return pace.waitMs === undefined ? '-' : `${ageText(pace.waitMs)}${trend && ` (${trend})`}`;
+}
+
 function tableLines(
   rows: readonly StatusRow[],
   totals: (Counts & BlockedCount) | undefined,
@@ -153,11 +166,13 @@ function tableLines(
     ...fields.map((field) => countTitles[field]),
     ...backlogCells('backlog'),
     'oldest',
+    'rate',
+    'wait',
     'last handled',
     'service last seen',
   ];
   const cellsOf = (row: StatusRow) => {
-    const { name, registered, oldestAtMs, emulator } = row;
+    const { name, registered, oldestAtMs, emulator, pace } = row;
     const handledAtMs = registered?.activity?.lastHandledAtMs;
     const pause = pauses.find((one) => one.consumer === row.consumer && one.subscription === name);
     const replay = replayOf(standing, row);
@@ -180,6 +195,7 @@ function tableLines(
       ...countCells(row),
       ...backlogCells(String(emulator?.backlog ?? '?')),
       oldestAtMs === undefined ? '-' : ageText(nowMs - oldestAtMs),
+      ...(pace ? [rateText(pace), waitText(pace, nowMs)] : ['?', '?']),
       handledAtMs === undefined
         ? registered?.activity
           ? '-'

@@ -5,6 +5,7 @@ import {
   isGroupCut,
 } from '../../operator/diagnosis/decide-groups.ts';
 import type { UnownedWork } from '../../operator/diagnosis/decide-unowned.ts';
+import { describeBacklog } from '../../operator/diagnosis/describe-backlog.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
 import type { ProblemsReport } from '../../operator/diagnosis/read-problems.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
@@ -25,7 +26,7 @@ import { type Panel, panelsOf } from '../reads/decide-problems.ts';
 import { printedCommand } from '../view/command.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
-import { count, distance, linkTo, named, plural, prose, shortCount } from '../view/parts.ts';
+import { count, distance, lengthOf, linkTo, named, plural, prose, shortCount } from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
@@ -103,6 +104,7 @@ const page: Page = async (view, query) => {
 <h1>Overview</h1>
 <div id="now" data-live>
 ${summary(findings, notChecked)}
+${problems.backlogs.map((one) => html`<p class="hint">${describeBacklog(one, lengthOf(problems.nowMs - one.sinceMs))}</p>`)}
 ${findings.length > 0 && html`<h2>Needs attention</h2>${panels}<h2>Subscriptions</h2>`}
 ${subscriptionTable(view, overview, { groups: problems.groups, blocked: listed.blocked?.streams ?? [] }, standing, query)}
 ${retiredServices(standing, overview.nowMs)}

@@ -3,10 +3,10 @@ import { redeliveryMs } from '../../shared/dedup/retrying.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import { pauseOf } from '../subscriptions/decide-pause.ts';
 import type { Finding } from './describe.ts';
-import type { PauseFacts } from './facts.ts';
+import type { ConsumerFacts } from './facts.ts';
 
 /** @param subscriptions those of one consumer; a pause for all workers comes first */
-export function pauseFactsOf(subscriptions: readonly RegisteredSubscription[]): PauseFacts {
+export function pauseFactsOf(subscriptions: readonly RegisteredSubscription[]): ConsumerFacts {
   const pauses = subscriptions.flatMap((one) => pauseOf(one) ?? []);
   const resumed = subscriptions.flatMap(({ resumedAtMs }) => resumedAtMs ?? []);
   return {
@@ -48,7 +48,7 @@ const explainedByPause: ReadonlySet<Cause> = new Set([
 /** Corrects a finding that was made without regard to a pause. Other problems stay problems. */
 export function withPauses(
   finding: Finding,
-  { pause: paused, resumedAtMs, nowMs }: PauseFacts & { readonly nowMs: number },
+  { pause: paused, resumedAtMs, nowMs }: ConsumerFacts & { readonly nowMs: number },
 ): Finding {
   if (!paused)
     return resumedAtMs === undefined ? finding : afterPause(finding, nowMs - resumedAtMs);

@@ -23,7 +23,8 @@ import { isAwaitingRedelivery, streamRetryAtMs, triedMs } from '../../shared/fif
 import { lateUntilMs } from '../../shared/fifo/gaps/decide-missing.ts';
 import { missingMs } from '../../shared/fifo/gaps/gaps.ts';
 import type { Parked } from '../../shared/fifo/store.ts';
-import { isCounterOf } from '../../shared/outbox/decide.ts';
+import { isCounterOf, relayBackoffMs } from '../../shared/outbox/decide.ts';
+import { withBacklog } from './decide-backlog.ts';
 import { divertedOf } from './decide-diversion.ts';
 import { ofEnded } from './decide-ended.ts';
 import { withPauses } from './decide-paused.ts';
@@ -36,6 +37,7 @@ import type {
   EntryFacts,
   Facts,
   LetterFacts,
+  Limits,
   MessageFacts,
   OrderingQueueFacts,
   ParkedFacts,
@@ -60,7 +62,9 @@ const gapTimeoutsUntilLost = 3;
  */
 export function diagnose(facts: Facts): Diagnosis {
   if (facts.of === 'queue') return described(ofQueue(facts.queue, facts.state));
-  if (facts.of === 'message') return described(withPauses(ofMessage(facts), facts));
+  const corrected = (finding: Finding, limits: Limits | undefined) =>
+    withBacklog(withPauses(finding, facts), facts.backlog ?? [], limits);
+  if (facts.of === 'message') return described(corrected(ofMessage(facts), facts.stream?.limits));
   const unread = [facts.isParkedUnread && parkedUnread, facts.areLettersUnread && lettersUnread];
   const notChecked = unread.flatMap((one) => one || []);
   const finding = {
@@ -69,7 +73,7 @@ export function diagnose(facts: Facts): Diagnosis {
     areLettersUnread: facts.areLettersUnread,
     notChecked: notChecked.length > 0 ? notChecked : undefined,
   };
-  return described({ ...withUnhandled(withPauses(finding, facts), facts), key: facts.key });
+  return described({ ...withUnhandled(corrected(finding, facts.limits), facts), key: facts.key });
 }
 
 /**
@@ -535,7 +539,7 @@ function ofDiverted({ place, cursor }: MessageFacts): Finding | undefined {
 
 /** A queued message has no attempt of its own that could be late, so the first message decides. */
 function ofOrderingQueue(
-  { run, pause, resumedAtMs, nowMs }: MessageFacts,
+  { run, pause, resumedAtMs, backlog, nowMs }: MessageFacts,
   { retry, first }: OrderingQueueFacts,
 ): Finding {
   const sinceMs = run?.record.firstSeenAtMs;
@@ -546,6 +550,7 @@ function ofOrderingQueue(
       orderingQueue: { retry: first.retry },
       pause,
       resumedAtMs,
+      backlog,
       nowMs,
     });
     return {
@@ -642,7 +647,7 @@ function ofPublisher({ entry, delay, nowMs }: MessageFacts | StreamFacts): Findi
 }
 
 function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding | undefined {
-  const { state, attempts, nextAttemptAtMs: dueAtMs = nowMs, writtenAtMs: sinceMs } = entry;
+  const { state, nextAttemptAtMs: dueAtMs = nowMs, writtenAtMs: sinceMs } = entry;
   if (state === 'dead')
     return {
       cause: 'refused-by-topic',
@@ -651,6 +656,10 @@ function ofEntry(entry: EntryFacts, isReleased: boolean, nowMs: number): Finding
       ...(entry.hasBody && { action: 'relay' }),
     };
   if (state === 'pending') {
+    // A relay counts its attempt when it claims an entry, and postpones it for longer than a back-off.
+    const isClaimed = dueAtMs > Math.max(nowMs, sinceMs + relayBackoffMs(entry.attempts) + 1_000);
+    // Protection: a publish that is in flight has not failed.
+    const attempts = Math.max(entry.attempts - Number(isClaimed), 0);
     const level = levelIf(attempts > 0 || nowMs - dueAtMs >= graceMs);
     return {
       cause: 'unpublished',

@@ -80,6 +80,8 @@ export function described(finding: Finding): Diagnosis {
     advice.push(
       printable(`Subscription ${finding.pause.subscription} is paused. ${untilResumed(finding)}`),
     );
+  if (finding.isBehindBacklog)
+    advice.push('Its workers have reported lately, and `status` shows how far behind they are.');
   if (hasNewerEpoch) advice.push(afterRestore);
   advice.push(...orderAdviceOf(finding.outOfOrder));
   const command = replayCommandsOf(finding.outOfOrder)
@@ -336,7 +338,7 @@ const texts: Readonly<
       `Publishing it failed ${times(attempts)}: check that its topic exists and that the service may publish to it.`,
     attempts === 0 &&
       (level === 'problem'
-        ? 'No relay has published it. One pass of the relay does.'
+        ? 'No relay has published it yet. Unless `status` shows a backlog that the relays are working through, run one pass of the relay.'
         : 'A relay publishes it shortly.'),
   ],
   undelivered: ({ isPublisherUnseen, predates, wasTried }, subject) =>

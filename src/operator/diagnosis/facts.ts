@@ -4,6 +4,7 @@ import type {
   EntryRow,
   ParkedRow,
 } from '../../shared/backends/store/inspection.ts';
+import type { Waits } from '../../shared/backends/store/services.ts';
 import type { CoveringReplay, Diagnosis, OutOfOrder } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
@@ -66,8 +67,12 @@ export type ParkedFacts = Pick<
   'epoch' | 'seq' | 'reason' | 'parkedAtMs' | 'dueAtMs' | 'source'
 >;
 
+/** What the workers of a subscription have reported at `atMs`. */
+export type BacklogFacts = Pick<Waits, 'atMs' | 'oldestMs' | 'oldestDeliveredMs'>;
+
 /** About the subscriptions of one consumer. */
-export type PauseFacts = {
+export type ConsumerFacts = {
+  readonly backlog?: readonly BacklogFacts[] | undefined;
   readonly pause?: Pause | undefined;
   /** When the latest pause ended. */
   readonly resumedAtMs?: number | undefined;
@@ -76,7 +81,7 @@ export type PauseFacts = {
 /**
  * What is stored about one message. A member is absent if nothing is stored, or if it was not read.
  */
-type MessageRecords = PauseFacts & {
+type MessageRecords = ConsumerFacts & {
   readonly entry?: EntryFacts | undefined;
   readonly delay?: DelayFacts | undefined;
   readonly run?: Stored<DedupRecord> | undefined;

@@ -14,8 +14,9 @@ import type {
   DeadLetterRecord,
   DeadLetterStore,
 } from '../../shared/failures/dead-letters/store.ts';
+import { backlogFactsOf } from './decide-backlog.ts';
 import { pauseFactsOf } from './decide-paused.ts';
-import type { DelayFacts, LetterFacts } from './facts.ts';
+import type { ConsumerFacts, DelayFacts, LetterFacts } from './facts.ts';
 import type { Sources } from './sources.ts';
 
 /** How many outbox entries, delayed messages or dead letters are read for one key. */
@@ -81,11 +82,13 @@ export function beginReading(sources: Sources) {
       reads: queries.summary().reads + otherReads,
     }),
 
-    /** @returns a function that gives the facts about a consumer's pauses */
+    /** @returns a function that gives the facts about a consumer's pauses and backlog */
     async pauses() {
       const all = (await sources.registered?.()) ?? [];
-      return (consumer: string | undefined) =>
-        pauseFactsOf(all.filter((one) => one.consumer === consumer));
+      return (consumer: string | undefined): ConsumerFacts => {
+        const own = all.filter((one) => one.consumer === consumer);
+        return { ...pauseFactsOf(own), backlog: backlogFactsOf(own, queries.nowMs()) };
+      };
     },
 
     /** Dedup records by their ids, from the store or else from Redis. */

@@ -3,7 +3,7 @@ import type { RuntimeDelays } from '../../runtime/delays/delays.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { readOptions } from '../../shared/core/options.ts';
-import { withStoreTimeouts } from '../../shared/core/time.ts';
+import { pause, withStoreTimeouts } from '../../shared/core/time.ts';
 import { hasTask } from '../../shared/delay/ledger.ts';
 import { createTaskChecks } from '../../shared/delay/task-checks.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
@@ -46,6 +46,7 @@ export async function sourcesOf(parts: SourceParts, own?: Partial<Limits>): Prom
   return {
     store,
     clock: system.clock,
+    pause: (ms) => pause(system.clock, ms),
     ...(config.keyStore === 'redis' && {
       redis: {
         records: { get: async (key) => (await parts.redis()).records.get(key) },

@@ -14,6 +14,8 @@ import type { Limits } from './facts.ts';
 export type Sources = {
   readonly store: Store<unknown>;
   readonly clock: Pick<Clock, 'nowMs'>;
+  /** Waits in real time. Without it, everything is read once, and a backlog may look stuck. */
+  pause?(ms: number): Promise<void>;
   /** Set if dedup records are kept only in Redis (`STORE=redis`). */
   readonly redis?: {
     readonly records: Pick<RecordStore<DedupRecord>, 'get'>;

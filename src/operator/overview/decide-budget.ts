@@ -18,7 +18,7 @@ export type CountBudget = {
 export const badgeReads = 20;
 
 /** Firestore bills 1,000 reads for a count this high. */
-const maxCountedInFull = 1_000_000;
+export const maxCountedInFull = 1_000_000;
 
 /** @param reads infinite if the reads may grow with what is counted */
 export function budgetOf(reads: number): CountBudget {

@@ -1,6 +1,7 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import type { ReadResult } from '../diagnosis/sources.ts';
+import type { Pace } from './decide-pace.ts';
 
 /**
  * A count with `isMore` is a lower bound. An unavailable count is `undefined`, never 0: its index
@@ -60,6 +61,7 @@ export type OverviewRow = Counts & {
    * are not known here.
    */
   readonly oldestAtMs: number | undefined;
+  readonly pace: Pace | undefined;
 };
 
 export type Overview = ReadResult & {

@@ -8,6 +8,7 @@ import {
   shareOf,
 } from './decide.ts';
 import { budgetOf } from './decide-budget.ts';
+import { paceOf } from './decide-pace.ts';
 import { earliestOf, hasStoredDelays } from './decide-wait.ts';
 import type { Overview, OverviewRow } from './overview.ts';
 import { readCounts } from './read-counts.ts';
@@ -81,6 +82,7 @@ export async function readOverview(
       running: runs && (await running?.count(limit, consumer)),
       ...own,
       oldestAtMs: earliestOf([...late.map(({ firstSeenAtMs }) => firstSeenAtMs), parkedAtMs]),
+      pace: paceOf(registered, queries.nowMs()),
     };
   }
 

@@ -30,7 +30,7 @@ import { readStanding, type Standing } from '../subscriptions/standing.ts';
 
 /** What the database says about messages and services, for `doctor` and `status`. */
 export type Attention = {
-  readonly problems: Pick<ProblemsReport, 'groups' | 'notChecked' | 'nowMs'>;
+  readonly problems: Pick<ProblemsReport, 'groups' | 'backlogs' | 'notChecked' | 'nowMs'>;
   /** Every blocked stream; absent if the index is missing. */
   readonly blocked?: readonly BlockedStream[] | undefined;
   /** One stream of each group of blocked streams that `problems` has not reached. */

@@ -170,6 +170,8 @@ export type Diagnosis = {
    * own `pause()`.
    */
   readonly pause?: { readonly subscription: string; readonly sinceMs?: number };
+  /** It has waited long, but so have the messages that its workers last reported, or no report is due yet. */
+  readonly isBehindBacklog?: true;
   /** For `replaying`: the subscription whose replay has rewound the stream. */
   readonly replay?: { readonly subscription: string; readonly isRunning: boolean };
   /**

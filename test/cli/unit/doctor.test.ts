@@ -51,7 +51,7 @@ const found = (facts: Partial<SubscriptionFacts>): FoundSubscription => ({
 
 const none = { count: 0, isMore: false };
 const nothing: Attention = {
-  problems: { groups: [], notChecked: [], nowMs },
+  problems: { backlogs: [], groups: [], notChecked: [], nowMs },
   letters: { groups: [], total: none, retrying: none, isMore: false },
   topics: [],
   registry: { subscriptions: [registered('billing')], unreadable: 0, isMore: false },
@@ -124,7 +124,12 @@ function withProblems(
     diagnosis: described({ level: 'problem', ...finding }),
   }));
   return {
-    problems: { groups: [{ cause: finding.cause, problems, isMore }], notChecked: [], nowMs },
+    problems: {
+      backlogs: [],
+      groups: [{ cause: finding.cause, problems, isMore }],
+      notChecked: [],
+      nowMs,
+    },
   };
 }
 

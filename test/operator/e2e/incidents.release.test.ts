@@ -389,8 +389,8 @@ test('a service that has stopped is a finding until its subscription is deleted,
   await stage.catchUp();
   await expect.poll(() => findingsOf(stage)).toMatchObject([{ what: 'service of billing' }]);
   expect((await stage.cli('status')).text.split('\n').slice(2, 5)).toEqual([
-    'subscription  topic   running  retrying  parked  delayed  dead letters  blocked  backlog  oldest  last handled  service last seen',
-    expect.stringMatching(/^billing {7}orders( +0){7} +- +- {2}\d+m ago \(down\)$/),
+    'subscription  topic   running  retrying  parked  delayed  dead letters  blocked  backlog  oldest  rate  wait  last handled  service last seen',
+    expect.stringMatching(/^billing {7}orders( +0){7} +- +0 +- +- {2}\d+m ago \(down\)$/),
     expect.stringMatching(/^shipping .*\(up\)$/),
   ]);
   expect((await stage.json('doctor', '--consumer', 'shipping')).doctor.findings).toEqual([]);

@@ -14,6 +14,8 @@ export const firestoreOnly: Readonly<Record<string, string>> = {
   'test/terraform/roles.release.test.ts':
     'It is about the roles that Terraform grants on Firestore',
   'test/operator/e2e/pauses.release.test.ts': 'On Postgres, commands do not follow manual time',
+  'test/operator/integration/backlog.long.test.ts':
+    'On Postgres, commands do not follow manual time',
   'test/dedup/integration/transactional-sends.test.ts': 'It reads and writes Firestore documents',
   'test/fifo/integration/transactional-repeated-commits.test.ts':
     'On Postgres a transaction locks the cursor, and renews no lease',

@@ -1,0 +1,71 @@
+import { type Cause, missingCauses } from '../../shared/core/diagnosis.ts';
+import { renewEveryMs } from '../../shared/registry/decide.ts';
+import { bucketMs } from '../../shared/registry/decide-activity.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import type { Finding } from './describe.ts';
+import type { BacklogFacts, Limits } from './facts.ts';
+
+/** A running worker checks every minute whether its report is due. */
+const reportWithinMs = renewEveryMs + 120_000;
+/** A backlog shows in a report once it is this old. */
+const noticedAfterMs = 30_000;
+
+/** The latest report of each of a consumer's subscriptions that has a running worker. */
+export function backlogFactsOf(
+  subscriptions: readonly RegisteredSubscription[],
+  nowMs: number,
+): BacklogFacts[] {
+  return subscriptions.flatMap(({ activity, lastSeenAtMs }) => {
+    const handledAtMs = Math.min(activity?.lastHandledAtMs ?? 0, lastSeenAtMs);
+    // The first heartbeat of a new worker says nothing about the backlog of the others.
+    const atMs = [handledAtMs, lastSeenAtMs].find((one) => nowMs - one < reportWithinMs);
+    if (!activity || atMs === undefined) return [];
+    const waits = activity.buckets.flatMap(({ startMs, waits }) =>
+      waits && startMs > atMs - 2 * bucketMs ? waits : [],
+    );
+    const highest = (name: 'oldestMs' | 'oldestDeliveredMs') =>
+      Math.max(0, ...waits.map((one) => one[name]));
+    return { atMs, oldestMs: highest('oldestMs'), oldestDeliveredMs: highest('oldestDeliveredMs') };
+  });
+}
+
+/**
+ * Whether a wait was no more than twice as long as that of other messages, when the workers last
+ * reported. Otherwise they are idle, or newer messages overtake it.
+ */
+function isUsual(sinceMs: number, atMs: number, usualMs: number): boolean {
+  // Protection: a stream that newer messages overtake is reported.
+  return atMs - sinceMs <= 2 * usualMs + noticedAfterMs;
+}
+
+const mayBeInPubSub: readonly Cause[] = [...missingCauses, 'filtered'];
+
+/** Corrects a finding that was made without regard to the backlog of busy workers. */
+export function withBacklog(
+  finding: Finding,
+  reports: readonly BacklogFacts[],
+  limits?: Limits,
+): Finding {
+  const { cause, action, sequence, epoch, isPublisherUnseen, isStalled } = finding;
+  const { sinceMs = 0, dueAtMs = sinceMs } = finding;
+  const waiting = { level: 'waiting', isBehindBacklog: true } as const;
+  if (mayBeInPubSub.includes(cause)) {
+    // With a short gap timeout, its user does not want to wait for the next report.
+    const waitsForReport = (limits?.gapTimeoutMs ?? 0) >= renewEveryMs;
+    // Protection: a message in the backlog of its subscription is not missing.
+    const isInBacklog = reports.some(
+      ({ atMs, oldestDeliveredMs: usualMs }) =>
+        (waitsForReport || usualMs >= noticedAfterMs) && isUsual(sinceMs, atMs, usualMs),
+    );
+    return isInBacklog
+      ? { ...waiting, cause: 'undelivered', sequence, epoch, sinceMs, isPublisherUnseen }
+      : finding;
+  }
+  // Protection: stored work behind a backlog is not overdue.
+  if (!reports.some(({ atMs, oldestMs }) => isUsual(dueAtMs, atMs, oldestMs))) return finding;
+  if (cause === 'not-swept')
+    return { ...finding, ...waiting, cause: action ? 'parked' : 'undelivered' };
+  return cause === 'retry-requested' && isStalled && !finding.deadLetter
+    ? { ...finding, ...waiting, isStalled: false }
+    : finding;
+}

@@ -1,0 +1,78 @@
+import type { ActivityBucket, Waits } from '../../shared/backends/store/services.ts';
+import { bucketMs } from '../../shared/registry/decide-activity.ts';
+import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+
+/** How fast a subscription works, and how far behind it is. Reports are up to six minutes late. */
+export type Pace = {
+  /** Messages handled per second, over the last ten to fifteen minutes. */
+  readonly perSecond: number;
+  /** How long messages had lately waited when they started; absent if none was reported. */
+  readonly waitMs?: number;
+  /** Absent until two periods of five minutes can be compared. */
+  readonly trend?: 'rising' | 'falling' | 'steady';
+  /** When a falling wait reaches zero, if it keeps falling as fast. That may be past. */
+  readonly caughtUpAtMs?: number;
+};
+
+/** A shorter wait, or a smaller change, is noise. */
+const leastMs = 5_000;
+/** A few messages at once are no rate. */
+const shortestSpanMs = 60_000;
+
+/** @returns `undefined` if no worker has reported its activity */
+export function paceOf(
+  registered: RegisteredSubscription | undefined,
+  nowMs: number,
+): Pace | undefined {
+  if (!registered?.activity) return undefined;
+  const { buckets } = registered.activity;
+  const fromMs = (Math.floor(nowMs / bucketMs) - 2) * bucketMs;
+  const recent = buckets.filter(({ startMs }) => startMs >= fromMs);
+  const wasActive = buckets.some(({ startMs }) => startMs === fromMs - bucketMs);
+  const beganMs = wasActive ? fromMs : (recent[0]?.firstMs ?? recent[0]?.startMs ?? fromMs);
+  const rateUntil = (untilMs: number) =>
+    (1_000 * handledIn(recent.filter(({ startMs }) => startMs < untilMs))) /
+    Math.max(untilMs - beganMs, shortestSpanMs);
+  // Workers report at different times, so only the oldest period has the counts of all.
+  const perSecond = Math.max(rateUntil(registered.lastSeenAtMs + 1), rateUntil(fromMs + bucketMs));
+  const [latest, earlier] = recent.flatMap(({ waits }) => waits ?? []).reverse();
+  return {
+    perSecond: Number(perSecond.toPrecision(3)),
+    ...(latest && { waitMs: Math.round(latest.meanMs) }),
+    ...(latest && earlier && trendOf(earlier, latest)),
+  };
+}
+
+const handledIn = (buckets: readonly ActivityBucket[]): number =>
+  buckets.reduce((sum, { handled }) => sum + handled, 0);
+
+function trendOf(earlier: Waits, latest: Waits): Pick<Pace, 'trend' | 'caughtUpAtMs'> {
+  const [changeMs, elapsedMs] = [latest.meanMs - earlier.meanMs, latest.atMs - earlier.atMs];
+  if (latest.meanMs < leastMs || Math.abs(changeMs) < leastMs) return { trend: 'steady' };
+  if (changeMs > 0) return { trend: 'rising' };
+  const leftMs = (latest.meanMs * Math.max(elapsedMs, 0)) / -changeMs;
+  return { trend: 'falling', caughtUpAtMs: Math.round(latest.atMs + leftMs) };
+}
+
+/** A rate in the shortest unit in which it is at least 1, such as `12/s` or `3.5/min`. */
+export function rateText({ perSecond }: Pace): string {
+  if (perSecond === 0) return '0';
+  const [seconds, unit] =
+    perSecond >= 1 ? [1, 's'] : perSecond * 60 >= 1 ? [60, 'min'] : [3_600, 'h'];
+  const rate = perSecond * seconds;
+  return `${rate < 10 ? Number(rate.toFixed(1)) : Math.round(rate)}/${unit}`;
+}
+
+/**
+ * The trend in words, such as `falling, ends in about 12m`; empty if it is unknown.
+ * @param lengthOf writes a duration
+ */
+export function trendText(
+  { trend, caughtUpAtMs }: Pace,
+  nowMs: number,
+  lengthOf: (ms: number) => string,
+): string {
+  if (caughtUpAtMs === undefined) return trend ?? '';
+  const leftMs = caughtUpAtMs - nowMs;
+  return `falling, ends ${leftMs < 60_000 ? 'about now' : `in about ${lengthOf(leftMs)}`}`;
+}
