@@ -26,7 +26,7 @@ Runs the toolkit's own code in virtual time with injected faults, and checks its
 
   --seeds N             the number of seeds; 1000 by default. Every fourth adds a run of the services scenario,
                         every eighth one of outage and one of recovery, every 16th one of isolation and one of cancellation,
-                        and every 32nd one of upgrade. Then each protection is removed, which must make a run fail
+                        and every 32nd one of upgrade and one of status. Then each protection is removed, which must make a run fail
   --from S              the first seed; 1 by default
   --scenario NAME       only the runs and protections of one scenario: ${scenarioNames.join(', ')}
   --minutes M           run fresh seeds for M minutes

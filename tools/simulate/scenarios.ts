@@ -47,6 +47,12 @@ import {
   rareSituations,
   situations as servicesSituations,
 } from './scenarios/services/situations.ts';
+import {
+  promises as statusPromises,
+  situations as statusSituations,
+} from './scenarios/status/guarantees.ts';
+import { planOf as statusPlanOf } from './scenarios/status/plan.ts';
+import { simulate as simulateStatus } from './scenarios/status/run.ts';
 import { promises as teamsPromises } from './scenarios/teams/guarantees.ts';
 import { planOf as teamsPlanOf } from './scenarios/teams/plan.ts';
 import { simulate as simulateTeams } from './scenarios/teams/run.ts';
@@ -237,6 +243,14 @@ export const scenarios: Readonly<Record<ScenarioName, Scenario>> = {
     promises: cancellationPromises,
     situations: cancellationSituations,
     lists: ['items', 'disasters'],
+    leastPlaces: 1,
+  }),
+  status: scenario({
+    planOf: statusPlanOf,
+    simulate: simulateStatus,
+    promises: statusPromises,
+    situations: statusSituations,
+    lists: ['disasters'],
     leastPlaces: 1,
   }),
   upgrade: scenario({

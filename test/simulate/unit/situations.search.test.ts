@@ -13,6 +13,7 @@ import {
 } from '../../../tools/simulate/scenarios/rollout/situations.ts';
 import { situations as serverlessSituations } from '../../../tools/simulate/scenarios/serverless/situations.ts';
 import { situations as servicesSituations } from '../../../tools/simulate/scenarios/services/situations.ts';
+import { situations as statusSituations } from '../../../tools/simulate/scenarios/status/guarantees.ts';
 import { situations as teamsSituations } from '../../../tools/simulate/scenarios/teams/situations.ts';
 import { scenarios } from '../../../tools/simulate/scenarios.ts';
 
@@ -30,6 +31,7 @@ test.for([
   ['recovery', recoverySituations, scenarios.recovery.rows],
   ['isolation', isolationSituations, scenarios.isolation.rows],
   ['cancellation', cancellationSituations, scenarios.cancellation.rows],
+  ['status', statusSituations, scenarios.status.rows],
 ] as const)(
   'the runs of %s reach every situation, check every guarantee, and violate none',
   { timeout: 240_000 },

@@ -7,6 +7,7 @@ import { retriesProtections } from '../scenarios/retries/protections.ts';
 import { rolloutProtections } from '../scenarios/rollout/protections.ts';
 import { serverlessProtections } from '../scenarios/serverless/protections.ts';
 import { servicesProtections } from '../scenarios/services/protections.ts';
+import { statusProtections } from '../scenarios/status/protections.ts';
 import { teamsProtections } from '../scenarios/teams/protections.ts';
 import type { Protection } from './protection.ts';
 
@@ -21,4 +22,5 @@ export const protections: readonly Protection[] = [
   ...recoveryProtections.map((one): Protection => ({ ...one, scenario: 'recovery' })),
   ...isolationProtections.map((one): Protection => ({ ...one, scenario: 'isolation' })),
   ...cancellationProtections.map((one): Protection => ({ ...one, scenario: 'cancellation' })),
+  ...statusProtections.map((one): Protection => ({ ...one, scenario: 'status' })),
 ];

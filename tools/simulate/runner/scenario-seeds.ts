@@ -10,6 +10,7 @@ import { previousRelease } from '../toolkit/git-history.ts';
  * `recovery`: after a bad deployment, an operator gives commands in any order, or follows the advice.
  * `isolation`: healthy messages arrive beside slow, failing and crashing ones, under flow control.
  * `cancellation`: publishers send the delay function messages, cancellations and repeats of both.
+ * `status`: an operator runs `status` during backfills and deployments, with one fault or none.
  * `upgrade`: the incidents of `outage`, on the data that the workers of an earlier release have left.
  */
 export const scenarioNames = [
@@ -24,6 +25,7 @@ export const scenarioNames = [
   'recovery',
   'isolation',
   'cancellation',
+  'status',
   'upgrade',
 ] as const;
 export type ScenarioName = (typeof scenarioNames)[number];
@@ -49,6 +51,7 @@ const ownRanges = [
   { name: 'outage', from: 8_000_000_000, every: 8 },
   { name: 'isolation', from: 9_000_000_000, every: 16 },
   { name: 'cancellation', from: 5_000_000_000, every: 16 },
+  { name: 'status', from: 4_000_000_000, every: 32 },
   { name: 'upgrade', from: 10_000_000_000, every: 32 },
 ] as const;
 const rangeSize = 1_000_000_000;
