@@ -41,6 +41,8 @@ const exceptions: Partial<Record<Rule, Readonly<Record<string, string>>>> = {
       'only `npm run conformance` asserts it, and expects Google’s emulator to be slower',
   },
   'changes the environment of its process': {
+    'test/cli/integration/wrong-database.long.test.ts':
+      "An embedded emulator's console reads the environment of its process",
     'test/delay/integration/delayed-publish.release.test.ts':
       'reading the variables is the subject',
     'test/backends/firestore/integration/named-database.test.ts':

@@ -1,8 +1,10 @@
 import { describe, expect, test, vi } from 'vitest';
+import { commandConfig, withRuntime } from '../../../src/cli/command-line/with-runtime.ts';
 import type { Toolkit } from '../../../src/connect/api.ts';
 import { pubsubPublisher } from '../../../src/entry/pubsub.ts';
 import { dedupKeyOf, filterAttributes } from '../../../src/shared/core/message.ts';
 import type { Publisher } from '../../../src/shared/core/ports.ts';
+import { invocationOf } from '../../support/data/invocation.ts';
 import { databaseEnvironment, onPostgres } from '../../support/databases/database-under-test.ts';
 import { migrateSchemaOf, schemaOf, testPool } from '../../support/databases/postgres-schemas.ts';
 import { connections, createSubscription } from '../../support/setups/connected.ts';
@@ -205,6 +207,9 @@ describe.each<Version>(['this version', '0.5.0'])('messages that %s diverted', (
     if (onPostgres) await migrateSchemaOf(other);
     const database = onPostgres ? databaseEnvironment(other) : { COLLECTION_PREFIX: 'other-' };
     const elsewhere = { ...environment(), ...database };
+    // Another service uses that database.
+    const config = commandConfig('delayCommand', invocationOf('delay', ['list']), elsewhere);
+    await withRuntime(config, async ({ delays }) => (await delays.commands()).cancel('other'));
     const output = await redriveTo('orders', elsewhere);
     await ptk.settled();
     expect([handled, diverted()]).toEqual([

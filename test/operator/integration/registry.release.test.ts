@@ -25,7 +25,7 @@ const { connectedAnew, connected, withQueue, emulator, environment, tasks, waiti
 
 async function operator(variables: Record<string, string> = {}) {
   const runtime = openRuntime(
-    await commandConfig('fifoCommand', invocationOf('streams', ['blocked']), {
+    commandConfig('fifoCommand', invocationOf('streams', ['blocked']), {
       ...environment(),
       ...variables,
     }),
@@ -245,20 +245,19 @@ test('a console that is open finds the queue and release of a service that start
 
 // Firestore cannot be found without its project.
 if (onPostgres)
-  test('the database alone is enough for a command', async () => {
+  test('a command does not take its project from the registered services', async () => {
     const ptk = await connectedAnew();
     await ptk.publish('calls', { key: 'a', id: 'a', text: 'a', delayMs: 60 * minuteMs });
     await ptk.settled();
     const { GOOGLE_CLOUD_PROJECT: _, ...withoutProject } = environment();
-    expect(await delay(['list'], withoutProject)).toEqual([
-      0,
-      expect.stringContaining('"a": pending'),
-    ]);
+    await expect(delay(['list'], withoutProject)).rejects.toThrow('pass --project');
   });
 // On Postgres, delayed messages need no queue.
 else
   test('with nothing registered, the delay command asks for TASK_QUEUES', async () => {
     await connectedAnew();
+    // A record without a registration, as low-level components leave.
+    await (await operatorOf(await operator()).delays.entries()).cancel('earlier');
     await expect(delay(['status'])).rejects.toThrow(
       'TASK_QUEUES is not set, and no service is registered',
     );

@@ -21,7 +21,7 @@ const stateOf = async (ptk: Toolkit) => (await ptk.health()).subscriptions[0]?.s
 const keyed = (...keys: string[]) => keys.map((key) => ({ key, text: key }));
 
 async function registrations() {
-  const config = await commandConfig('statusCommand', invocationOf('status', []), environment());
+  const config = commandConfig('statusCommand', invocationOf('status', []), environment());
   return (await withRuntime(config, (runtime) => runtime.registry())).subscriptions;
 }
 
