@@ -309,7 +309,10 @@ export function createBroker({ time, dice, trouble, isDown, onAck, tell }: Broke
     unacked.add(taken);
     takenBy.add(subscription.name);
     if (subscription.isOrdered && outgoing.orderingKey) return deliverInOrder(taken);
-    if (subscription.hasFlowControl) return flowControl.add(taken);
+    if (subscription.hasFlowControl)
+      return lateMs > 0
+        ? void time.at(time.nowMs() + lateMs, () => flowControl.add(taken))
+        : flowControl.add(taken);
     deliver(taken, lateMs + onItsWayMs());
     if (isDuplicated()) deliver(taken, lateMs + onItsWayMs());
   };
