@@ -20,12 +20,12 @@ export function backlogFactsOf(
     // The first heartbeat of a new worker says nothing about the backlog of the others.
     const atMs = [handledAtMs, lastSeenAtMs].find((one) => nowMs - one < reportWithinMs);
     if (!activity || atMs === undefined) return [];
-    const waits = activity.buckets.flatMap(({ startMs, waits }) =>
-      waits && startMs > atMs - 2 * bucketMs ? waits : [],
-    );
-    const highest = (name: 'oldestMs' | 'oldestDeliveredMs') =>
-      Math.max(0, ...waits.map((one) => one[name]));
-    return { atMs, oldestMs: highest('oldestMs'), oldestDeliveredMs: highest('oldestDeliveredMs') };
+    const recent = activity.buckets.filter(({ startMs }) => startMs > atMs - 2 * bucketMs);
+    return {
+      atMs,
+      oldestMs: Math.max(0, ...recent.map(({ waits }) => waits?.oldestMs ?? 0)),
+      oldestAckedMs: Math.max(0, ...recent.map(({ oldestAckedMs = 0 }) => oldestAckedMs)),
+    };
   });
 }
 
@@ -54,7 +54,7 @@ export function withBacklog(
     const waitsForReport = (limits?.gapTimeoutMs ?? 0) >= renewEveryMs;
     // Protection: a message in the backlog of its subscription is not missing.
     const isInBacklog = reports.some(
-      ({ atMs, oldestDeliveredMs: usualMs }) =>
+      ({ atMs, oldestAckedMs: usualMs }) =>
         (waitsForReport || usualMs >= noticedAfterMs) && isUsual(sinceMs, atMs, usualMs),
     );
     return isInBacklog
@@ -62,7 +62,12 @@ export function withBacklog(
       : finding;
   }
   // Protection: stored work behind a backlog is not overdue.
-  if (!reports.some(({ atMs, oldestMs }) => isUsual(dueAtMs, atMs, oldestMs))) return finding;
+  if (
+    !reports.some(({ atMs, oldestMs, oldestAckedMs }) =>
+      isUsual(dueAtMs, atMs, Math.max(oldestMs, oldestAckedMs)),
+    )
+  )
+    return finding;
   if (cause === 'not-swept')
     return { ...finding, ...waiting, cause: action ? 'parked' : 'undelivered' };
   return cause === 'retry-requested' && isStalled && !finding.deadLetter

@@ -4,7 +4,6 @@ import type {
   EntryRow,
   ParkedRow,
 } from '../../shared/backends/store/inspection.ts';
-import type { Waits } from '../../shared/backends/store/services.ts';
 import type { CoveringReplay, Diagnosis, OutOfOrder } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import type { SequenceRef } from '../../shared/core/message.ts';
@@ -68,7 +67,12 @@ export type ParkedFacts = Pick<
 >;
 
 /** What the workers of a subscription have reported at `atMs`. */
-export type BacklogFacts = Pick<Waits, 'atMs' | 'oldestMs' | 'oldestDeliveredMs'>;
+export type BacklogFacts = {
+  readonly atMs: number;
+  /** The age of the oldest message that they have lately handled, and of the oldest that they have acked. */
+  readonly oldestMs: number;
+  readonly oldestAckedMs: number;
+};
 
 /** About the subscriptions of one consumer. */
 export type ConsumerFacts = {

@@ -1,7 +1,16 @@
 import type { Activity, Waits } from '../backends/store/services.ts';
+import type { Message } from '../core/message.ts';
 import type { Clock } from '../core/ports.ts';
 import type { Job } from '../execution/job.ts';
-import { bucketMs, mergedActivity, mergedWaits, noActivity, waitOf } from './decide-activity.ts';
+import {
+  ageMsOf,
+  bucketMs,
+  hasCounts,
+  mergedActivity,
+  mergedWaits,
+  noActivity,
+  waitOf,
+} from './decide-activity.ts';
 
 const recentTickMs = 3_600_000;
 /** Measuring a wait parses attributes, which a busy worker should not do for every message. */
@@ -12,33 +21,49 @@ export type WorkerActivity = ReturnType<typeof createWorkerActivity>;
 /** What one worker of a subscription has done since it last wrote its registration. */
 export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
   let earlier = noActivity;
-  let open = { startMs: 0, handled: 0, failed: 0, firstMs: 0 };
+  let open = { startMs: 0, handled: 0, failed: 0, firstMs: 0, oldestAckedMs: 0 };
   let waits: Waits | undefined;
-  let sampledAtMs = 0;
+  const sampledAtMs = { wait: 0, ack: 0 };
   let lastHandledMs = 0;
   let lastTickMs = 0;
   let isPaused = false;
   let onPause = () => {};
 
   const closeBucket = (nowMs: number): void => {
-    const buckets = open.handled + open.failed > 0 ? [{ ...open, ...(waits && { waits }) }] : [];
+    const buckets = open.firstMs > 0 ? [{ ...open, ...(waits && { waits }) }] : [];
     earlier = mergedActivity(earlier, { lastHandledMs, lastTickMs, buckets }, nowMs);
-    open = { startMs: Math.floor(nowMs / bucketMs) * bucketMs, handled: 0, failed: 0, firstMs: 0 };
+    const startMs = Math.floor(nowMs / bucketMs) * bucketMs;
+    open = { startMs, handled: 0, failed: 0, firstMs: 0, oldestAckedMs: 0 };
     waits = undefined;
+  };
+
+  /** Opens the bucket of the current time. @returns that time */
+  const enterBucket = (): number => {
+    const nowMs = clock.nowMs();
+    if (nowMs < open.startMs || nowMs >= open.startMs + bucketMs) closeBucket(nowMs);
+    open.firstMs ||= Math.floor(nowMs);
+    return nowMs;
+  };
+
+  const isSampled = (kind: keyof typeof sampledAtMs, nowMs: number): boolean => {
+    if (Math.abs(nowMs - sampledAtMs[kind]) < sampleEveryMs) return false;
+    sampledAtMs[kind] = nowMs;
+    return true;
   };
 
   return {
     count(outcome: 'handled' | 'failed', job: Job): void {
-      const nowMs = clock.nowMs();
-      if (nowMs < open.startMs || nowMs >= open.startMs + bucketMs) closeBucket(nowMs);
+      const nowMs = enterBucket();
       open[outcome] += 1;
-      open.firstMs ||= Math.floor(nowMs);
       if (outcome === 'failed') return;
       lastHandledMs = Math.floor(nowMs);
-      const sample = Math.abs(nowMs - sampledAtMs) >= sampleEveryMs && waitOf(job, nowMs);
-      if (!sample) return;
-      sampledAtMs = nowMs;
-      waits = mergedWaits(waits, sample);
+      if (isSampled('wait', nowMs)) waits = mergedWaits(waits, waitOf(job, nowMs));
+    },
+    /** A delivery is acked. That alone causes no write. */
+    noteAck(message: Message): void {
+      const nowMs = enterBucket();
+      if (isSampled('ack', nowMs))
+        open.oldestAckedMs = Math.max(open.oldestAckedMs, ageMsOf(message, nowMs));
     },
     /** 0 if this worker has handled no message. */
     lastHandledMs: () => lastHandledMs,
@@ -49,7 +74,7 @@ export function createWorkerActivity(clock: Pick<Clock, 'nowMs'>) {
     hasTicked: () => lastTickMs > 0,
     /** A single tick, such as one that an operator has sent, promises no further ones. */
     expectsTicks: () => lastTickMs > 0 && clock.nowMs() - lastTickMs < recentTickMs,
-    hasUnreported: () => open.handled + open.failed + earlier.buckets.length > 0,
+    hasUnreported: () => hasCounts(open) || earlier.buckets.some(hasCounts),
     /** Removes the counts for a write. */
     take(): Activity {
       closeBucket(clock.nowMs());

@@ -1,7 +1,7 @@
 import type { Activity, ActivityBucket, Waits } from '../backends/store/services.ts';
 import { dueOf } from '../core/due.ts';
 import { attempted } from '../core/errors.ts';
-import { streamSourceOf } from '../core/message.ts';
+import { type Message, streamSourceOf } from '../core/message.ts';
 import type { Job } from '../execution/job.ts';
 
 export const bucketMs = 300_000;
@@ -10,30 +10,37 @@ const keptBuckets = 13;
 
 export const noActivity: Activity = { lastHandledMs: 0, buckets: [] };
 
-/**
- * The wait of a message that was just handled, as one sample. It counts from the publish time, or
- * from the end of a delay: its own, or that of an earlier message of its stream.
- * @returns `undefined` if the message has failed before, or has no publish time
- */
-export function waitOf({ message, context, startedAtMs }: Job, nowMs: number): Waits | undefined {
-  const { attempt = 1, deliverySource, storedUntilMs } = context;
-  const isFirstAttempt = attempt === 1 && deliverySource !== 'deadLetter';
-  if (!isFirstAttempt || !message.publishTimeMs || startedAtMs === undefined) return undefined;
-  const readyAtMs = Math.max(
-    message.publishTimeMs,
+/** The publish time, or the end of a delay: the message's own, or that of an earlier one of its stream. */
+const readyAtMsOf = (message: Message, nowMs: number): number =>
+  Math.max(
+    message.publishTimeMs ?? nowMs,
     attempted(() => dueOf(message)?.dueAtMs) ?? 0,
     streamSourceOf(message)?.late?.untilMs ?? 0,
-    storedUntilMs ?? 0,
   );
-  const ageAt = (atMs: number) => Math.max(Math.round(atMs - readyAtMs), 0);
+
+const elapsedMs = (fromMs: number, untilMs: number) => Math.max(Math.round(untilMs - fromMs), 0);
+
+/** How long a message could have run by now. */
+export const ageMsOf = (message: Message, nowMs: number): number =>
+  elapsedMs(readyAtMsOf(message, nowMs), nowMs);
+
+/**
+ * The wait of a message that was just handled, as one sample.
+ * @returns `undefined` if the message has failed before
+ */
+export function waitOf({ message, context, startedAtMs }: Job, nowMs: number): Waits | undefined {
+  const { attempt = 1, deliverySource, waitedUntilMs = 0 } = context;
+  if (attempt > 1 || deliverySource === 'deadLetter' || startedAtMs === undefined) return undefined;
+  const readyAtMs = Math.max(readyAtMsOf(message, nowMs), waitedUntilMs);
   return {
     samples: 1,
-    meanMs: ageAt(startedAtMs),
+    meanMs: elapsedMs(readyAtMs, startedAtMs),
     atMs: Math.round(startedAtMs),
-    oldestMs: ageAt(nowMs),
-    oldestDeliveredMs: storedUntilMs === undefined ? ageAt(nowMs) : 0,
+    oldestMs: elapsedMs(readyAtMs, nowMs),
   };
 }
+
+export const hasCounts = ({ handled, failed }: ActivityBucket): boolean => handled + failed > 0;
 
 export function mergedWaits(one: Waits | undefined, other: Waits | undefined): Waits | undefined {
   if (!one || !other) return one ?? other;
@@ -45,7 +52,6 @@ export function mergedWaits(one: Waits | undefined, other: Waits | undefined): W
     meanMs: meanOf('meanMs'),
     atMs: meanOf('atMs'),
     oldestMs: Math.max(one.oldestMs, other.oldestMs),
-    oldestDeliveredMs: Math.max(one.oldestDeliveredMs, other.oldestDeliveredMs),
   };
 }
 
@@ -58,6 +64,7 @@ function mergedBuckets(one: ActivityBucket, other: ActivityBucket): ActivityBuck
     failed: one.failed + other.failed,
     firstMs: Math.min(one.firstMs ?? startMs, other.firstMs ?? startMs),
     ...(waits && { waits }),
+    oldestAckedMs: Math.max(one.oldestAckedMs ?? 0, other.oldestAckedMs ?? 0),
   };
 }
 
@@ -80,8 +87,8 @@ export function mergedActivity(one: Activity, other: Activity, nowMs: number): A
 const isCount = (value: unknown): boolean => Number.isSafeInteger(value) && Number(value) >= 0;
 
 function waitsIn(stored: unknown): { readonly waits: Waits } | undefined {
-  const { samples, meanMs, atMs, oldestMs, oldestDeliveredMs } = Object(stored);
-  const waits = { samples, meanMs, atMs, oldestMs, oldestDeliveredMs };
+  const { samples, meanMs, atMs, oldestMs } = Object(stored);
+  const waits = { samples, meanMs, atMs, oldestMs };
   const isValid = Object.values(waits).every((value) => Number.isFinite(value) && value >= 0);
   return isValid && samples > 0 ? { waits } : undefined;
 }
@@ -95,12 +102,13 @@ export function activityIn(record: unknown): Activity {
     buckets: (Array.isArray(buckets) ? buckets : [])
       .map(Object)
       .filter(({ startMs, handled, failed }) => [startMs, handled, failed].every(isCount))
-      .map(({ startMs, handled, failed, firstMs, waits }) => ({
+      .map(({ startMs, handled, failed, firstMs, waits, oldestAckedMs }) => ({
         startMs,
         handled,
         failed,
         ...(isCount(firstMs) && { firstMs }),
         ...waitsIn(waits),
+        ...(isCount(oldestAckedMs) && { oldestAckedMs }),
       })),
   };
 }

@@ -10,7 +10,7 @@ import {
   renewalWaitMs,
   renewEveryMs,
 } from './decide.ts';
-import { activityIn, mergedActivity, writerStateIn } from './decide-activity.ts';
+import { activityIn, hasCounts, mergedActivity, writerStateIn } from './decide-activity.ts';
 import { historyIn, nextHistory } from './decide-history.ts';
 
 export type RenewalParts = {
@@ -130,7 +130,7 @@ export function createRenewal(
       const result = await withTimeout(clock, storeTimeoutMs, 'put', put);
       if ('version' in result) {
         written = { version: result.version, record };
-        if (counts?.buckets.length)
+        if (counts?.buckets.some(hasCounts))
           Object.assign(report, { atMs: clock.nowMs(), waitMs: renewEveryMs });
         otherGroup = '';
         isRegistered = true;

@@ -22,17 +22,19 @@ const at = (minutes: number) => startMs + minutes * minute;
 const jobOf = (publishTimeMs: number, startedAtMs: number, context = {}, attributes = {}) =>
   ({ message: { publishTimeMs, attributes }, context, startedAtMs }) as Job;
 
-type Work = { from?: number; to: number; waitAt?: (minutes: number) => number; context?: object };
+type Work = { from?: number; to: number; waitAt?: (minutes: number) => number; isParked?: boolean };
 
 /** The registration after each worker has handled two messages a second, and reported at `to`. */
 function reported(...workers: Work[]): RegisteredSubscription {
   let stored = noActivity;
-  for (const { from = 0, to, waitAt = () => 0, context } of workers) {
+  for (const { from = 0, to, waitAt = () => 0, isParked } of workers) {
     let nowMs = at(from);
     const activity = createWorkerActivity({ nowMs: () => nowMs });
     for (; nowMs < at(to); nowMs += 500) {
       const waitMs = waitAt((nowMs - startMs) / minute) * minute;
-      activity.count('handled', jobOf(nowMs - waitMs, nowMs, context));
+      const job = jobOf(nowMs - waitMs, nowMs);
+      activity.count('handled', job);
+      if (!isParked) activity.noteAck(job.message);
     }
     const merged = mergedActivity(stored, activity.take(), nowMs);
     stored = activityIn({ activity: JSON.parse(JSON.stringify(merged)) });
@@ -47,7 +49,7 @@ describe('the wait of a message', () => {
   test.for([
     ['its publish time', {}, {}, 10],
     ['its due time', {}, { 'ptk-deliver-at': new Date(at(7)).toISOString() }, 3],
-    ['the end of a requested retry delay', { storedUntilMs: at(9) }, {}, 1],
+    ['the end of a requested retry delay', { waitedUntilMs: at(9) }, {}, 1],
   ] as const)('counts from %s', ([, context, attributes, minutes]) => {
     const waits = waitOf(jobOf(at(0), at(10), context, attributes), at(12));
     expect(waits).toMatchObject({ meanMs: minutes * minute, oldestMs: (minutes + 2) * minute });
@@ -153,7 +155,7 @@ describe('a stream that has waited since minute 1', () => {
   });
 
   test('is offered a skip if only stored messages were that old, as after the skip in another stream', () => {
-    const work = { to: 30, waitAt: backfill, context: { storedUntilMs: 0 } };
+    const work = { to: 30, waitAt: backfill, isParked: true };
     expect(diagnosisOf('later', reported(work), 31)).toMatchObject({ action: 'skip' });
   });
 
@@ -202,4 +204,11 @@ test.for([
     backlogs: kind === 'backlogs' ? [backlog] : [],
     problems: kind === 'problems' ? [problem] : [],
   });
+});
+
+test('acks alone make no report due, and are part of the next one', () => {
+  const activity = createWorkerActivity({ nowMs: () => at(9) });
+  activity.noteAck(jobOf(at(1), 0).message);
+  expect(activity.hasUnreported()).toBe(false);
+  expect(activity.take().buckets).toMatchObject([{ handled: 0, oldestAckedMs: 8 * minute }]);
 });

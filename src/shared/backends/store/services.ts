@@ -70,9 +70,8 @@ export type Waits = {
   /** The mean wait, and the mean time at which those attempts started. */
   readonly meanMs: number;
   readonly atMs: number;
-  /** The age of the oldest message when it was done, and of the oldest that was never stored. */
+  /** The age of the oldest message when it was done. */
   readonly oldestMs: number;
-  readonly oldestDeliveredMs: number;
 };
 
 /** Handler calls that ended in the five minutes from `startMs`, counted per message (**wire**). */
@@ -83,6 +82,8 @@ export type ActivityBucket = {
   /** When the first of them ended. A stored bucket may lack it. */
   readonly firstMs?: number;
   readonly waits?: Waits;
+  /** The age of the oldest in a sample of the deliveries that were acked, also as parked. */
+  readonly oldestAckedMs?: number;
 };
 
 /** What the workers of a subscription have done (**wire**). Times are by their own clocks. */
