@@ -13,7 +13,7 @@ import { commandsOf, type Shell } from './doctor/action-commands.ts';
 import { detailsOf, stateText } from './doctor/diagnosis-lines.ts';
 
 /** What `message` prints for the name of a stream: the JSON, and the lines. */
-export function explainedStream(history: StreamHistory, shell: Shell) {
+export function explainedStream(history: StreamHistory, shell: Shell, onlyConsumer: string) {
   const { stream, numbering, otherNames, unconsumed, unchecked, hasMoreConsumers } = history;
   const consumers = history.consumers.map((one) => explainedConsumer(one, shell));
   const highest = numbering && numbering.next - 1;
@@ -39,7 +39,12 @@ export function explainedStream(history: StreamHistory, shell: Shell) {
       ...otherNames.map((name) => `On a further topic, its name is ${quoted(name)}.`),
       ...consumers.flatMap(({ lines }) => lines),
       ...(consumers.length + unchecked.length === 0
-        ? ['No consumer has seen it.', ...messageLines(unconsumed)]
+        ? [
+            onlyConsumer === ''
+              ? 'No consumer has seen it.'
+              : `Consumer ${quoted(onlyConsumer)} has not seen it; without a consumer's name, this shows the others.`,
+            ...messageLines(unconsumed),
+          ]
         : []),
       ...unchecked.map(
         ({ consumer, last = 0 }) =>

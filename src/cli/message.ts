@@ -59,14 +59,14 @@ export async function runMessage(
       flags.stream === undefined
         ? await reports.streamHistory(key, { consumer: CONSUMER || undefined })
         : undefined;
-    const stream = asStream?.found && explainedStream(asStream.found, shell);
+    const stream = asStream?.found && explainedStream(asStream.found, shell, CONSUMER);
     const isOnlyStream = stream !== undefined && told.length === 0;
     const lacksIndex = found.lacksIndex || Boolean(asStream?.lacksIndex);
     const missing = lacksIndex
       ? ['An index is missing, so this may be incomplete; doctor names it.']
       : [];
-    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, may have been published before its topic had a subscription, or was never published. Among many parked messages of another service, it is found only with --stream.`;
-    const { paused, stopped } = isOnlyStream ? { ...found, paused: [] } : found;
+    const nothing = `Nothing is stored under ${quoted(key)} in project ${shell.projectId}. It may be in Pub/Sub's backlog, may have been published before its topic had a subscription, may have been replaced under its delay id, or was never published. Among many parked messages of another service, it is found only with --stream.`;
+    const { paused, stopped } = isOnlyStream ? { paused: [], stopped: [] } : found;
     report(
       {
         lives: told.map(({ json }) => json),

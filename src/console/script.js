@@ -35,6 +35,8 @@
     address.searchParams.delete('result');
     history.replaceState(null, '', address.pathname + address.search);
   }
+  // A page that the browser has kept would show its result or confirmation again.
+  addEventListener('pageshow', ({ persisted }) => persisted && location.reload());
 
   // `node.id` would be wrong for a form, because a field named "id" shadows that property.
   const idOf = (node) => node.getAttribute?.('id');

@@ -1,6 +1,6 @@
 import parseDuration from 'parse-duration-ms';
 import { dueTimestampOf } from '../shared/core/due.ts';
-import { malformed } from '../shared/core/errors.ts';
+import { attempted, malformed } from '../shared/core/errors.ts';
 
 /** Durations and times as operators type them, in the CLI and in the console. */
 
@@ -26,19 +26,30 @@ export function dueOfText(name: string, typed: string, zone?: string): string {
   const text = typed.trim();
   const isNow = /^(just )?now$/i.test(text) || durationMsOf(/^(.*) ago$/.exec(text)?.[1] ?? '') > 0;
   const waitMs = isNow ? 0 : durationMsOf(text.replace(/^in /i, ''));
-  if (Number.isNaN(waitMs) && !/^(\d{4}-|PT?\d)/i.test(text))
+  const at = Number.isNaN(waitMs) ? withZone(name, text, zone) : `PT${Math.ceil(waitMs) / 1_000}S`;
+  // Without a zone, the error of a complete time names the missing offset.
+  if (!localTimeOf(at) && attempted(() => dueTimestampOf({ at }, 0, name)) === undefined)
     throw malformed(
       `${name} is ${JSON.stringify(text.slice(0, 40))}; it must be now, a duration with its unit such as 90s, 1h30m or 30d, or a time such as 2026-01-31 09:30 UTC`,
     );
-  const at = Number.isNaN(waitMs) ? withZone(name, text, zone) : `PT${Math.ceil(waitMs) / 1_000}S`;
   dueTimestampOf({ at }, 0, name);
   return at;
 }
 
-function withZone(name: string, text: string, zone: string | undefined): string {
-  if (zone === undefined || !/^[\d-]{10}[T ][\d:.]+$/i.test(text)) return text;
+const localTimeOf = (text: string): Temporal.PlainDateTime | undefined => {
   try {
-    const time = Temporal.PlainDateTime.from(text);
+    return /^[\d-]{10}[T ][\d:.]+$/i.test(text) ? Temporal.PlainDateTime.from(text) : undefined;
+  } catch {
+    return undefined;
+  }
+};
+
+function withZone(name: string, typed: string, zone: string | undefined): string {
+  // A tooltip adds the zone's name to the offset.
+  const text = typed.replace(/ \([\w/+-]+\)$/, '').replace(/ utc$/, ' UTC');
+  const time = localTimeOf(text);
+  if (zone === undefined || !time) return text;
+  try {
     return time.toZonedDateTime(zone, { disambiguation: 'reject' }).toInstant().toString();
   } catch {
     throw malformed(

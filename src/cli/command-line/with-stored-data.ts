@@ -6,6 +6,9 @@ import type { DatabaseCall } from './invocation.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { type CommandConfig, withRuntime } from './with-runtime.ts';
 
+const redriveHint =
+  '. If it has no database, set STORE=redis, or with a custom store DEDUP_MODE=off';
+
 /**
  * `withRuntime` for a command that shows or changes the stored data of services. It fails on a
  * database that no service has used, whose answers would look like good news.
@@ -17,9 +20,10 @@ export const withStoredData = <T>(
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> =>
   withRuntime(config, async (runtime) => {
+    const hint = call.name === 'redrive' && !config.postgres ? redriveHint : config.firestoreHint;
     await operatorOf(runtime)
       .names.refuseEmptyDatabase()
-      .catch((error: unknown) => Promise.reject(withHint(error, config.firestoreHint)));
+      .catch((error: unknown) => Promise.reject(withHint(error, hint)));
     // This check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.dialog?.warnOfUnknown(unknown, unknownNameText(unknown));

@@ -1,3 +1,4 @@
+import { closingTextOf } from '../../operator/dead-letters/explanations.ts';
 import { commandReads } from '../../operator/dead-letters/groups.ts';
 import { operatorOf } from '../../operator/operator.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -105,7 +106,7 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
       print(
         flags.json
           ? JSON.stringify({ deadLetter: null })
-          : `There is no dead letter ${id}${letter ? ': it was retried or discarded' : ''}.`,
+          : `There is no dead letter ${id}${letter ? `: it was ${closingTextOf(letter)}` : ''}.`,
       );
       return 1;
     }

@@ -1,3 +1,4 @@
+import { textCaveatOf } from '../../operator/diagnosis/cause-groups.ts';
 import type { BlockedGroup } from '../../operator/diagnosis/decide-blocked.ts';
 import { toolkitCommand } from '../../operator/diagnosis/toolkit-command.ts';
 import { exclusionOf } from '../../operator/streams/decide-bulk.ts';
@@ -6,8 +7,8 @@ import { quoted } from '../../shared/core/quoted.ts';
 
 export const streamsText = (count: number): string => `${count} stream${count === 1 ? '' : 's'}`;
 
-export const groupLine = ({ cause: { id, reason, failure }, count, consumer }: BlockedGroup) =>
-  `Cause ${id}: ${streamsText(count)} of consumer ${quoted(consumer)}, ${reason}${failure ? `, ${failureLine(failure)}` : ''}`;
+export const groupLine = ({ cause, count, consumer }: BlockedGroup) =>
+  `Cause ${cause.id}: ${streamsText(count)} of consumer ${quoted(consumer)}, ${cause.reason}${cause.failure ? `, ${failureLine(cause.failure)}` : ''}${textCaveatOf({ cause, count })}`;
 
 /**
  * The command that resumes a group of blocked streams, or lists them if each needs its own

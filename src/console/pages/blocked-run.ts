@@ -1,4 +1,5 @@
 import { blockExplanations } from '../../operator/diagnosis/block-explanations.ts';
+import { textCaveatOf } from '../../operator/diagnosis/cause-groups.ts';
 import {
   type BlockedSelection,
   causeRule,
@@ -46,9 +47,9 @@ async function questionOf(
   form: URLSearchParams,
 ): Promise<ActionResult> {
   const groups = groupBlocked(streams);
-  const rows = groups.map(({ count, consumer, cause: { reason, failure } }): [string, string] => [
+  const rows = groups.map(({ count, consumer, cause }): [string, string] => [
     plural(count, 'stream'),
-    `${consumer}: ${failure ? failureLine(failure) : reason}`,
+    `${consumer}: ${cause.failure ? failureLine(cause.failure) : cause.reason}${textCaveatOf({ cause, count })}`,
   ]);
   const left = excluded.map(({ count, consumer, why }): [string, string] => [
     `${plural(count, 'stream')} left`,

@@ -2,7 +2,7 @@ import type {
   DeadLetterAction,
   DeadLetterCommandResult,
 } from '../../operator/dead-letters/commands.ts';
-import { reasonSentence } from '../../operator/dead-letters/explanations.ts';
+import { closingTextOf, reasonSentence } from '../../operator/dead-letters/explanations.ts';
 import { outdatedLetterText } from '../../operator/diagnosis/describe.ts';
 import { letterBodyName } from '../../operator/reports/body.ts';
 import type { Handled } from '../../operator/reports/dead-letters.ts';
@@ -97,8 +97,8 @@ ${heading(named(letter.key), allGroups, ...(letter.state === 'dead' ? [group] : 
 <div id="letter" data-live>${letter.state === 'closed' ? closed(letter) : isOutdated ? outdated(view, letter) : open(view, letter, handled, nowMs)}</div>`;
 }
 
-const closed = ({ key, writtenAtMs }: DeadLetterRow): Html =>
-  html`<section class="why plain"><p>This is no longer a dead letter: it was retried or discarded at ${instant(writtenAtMs)}.</p>${linkTo('message', { key }, 'Show the message')}</section>`;
+const closed = (letter: DeadLetterRow): Html =>
+  html`<section class="why plain"><p>This is no longer a dead letter: it was ${closingTextOf(letter)} at ${instant(letter.writtenAtMs)}.</p>${linkTo('message', { key: letter.key }, 'Show the message')}</section>`;
 
 /**
  * The panel of a dead letter whose message has since been handled. A retry only closes the dead

@@ -6,6 +6,7 @@ import type { Fields } from '../view/fields.ts';
 import { type Html, html } from '../view/html.ts';
 import { form as formOf, named } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
+import { oncePerForm } from './form-once.ts';
 
 /**
  * A JSON reviver that keeps numbers as written. An account number, for example, may have more
@@ -124,5 +125,8 @@ const retryAll: Action = async ({ operator }, form) => {
   return { kind: counts.requested > 0 ? 'done' : 'nothing', text, about: { ...group, ...counts } };
 };
 
-export const messageActions = { 'message.retry': retryNow, 'message.retryAll': retryAll };
+export const messageActions = {
+  'message.retry': retryNow,
+  'message.retryAll': oncePerForm(retryAll),
+};
 export const messageLooks = { 'message.body': showBody, 'message.error': showError };

@@ -60,7 +60,7 @@ const page: Page = async (view, query) => {
   return html`
 <h1>${named(key)}</h1>
 ${consumer !== undefined && html`<p class="cut">Only consumer ${named(consumer)}. ${linkTo('message', { key, stream: stream || undefined }, 'Show all')}</p>`}
-<div id="lives" data-live>${lives.length > 0 ? panels : !history && answer.unchecked.length === 0 && notFound}${!isOnlyStream && answer.paused.map(pausedNote)}${answer.stopped.map(stoppedNote)}${notChecked(answer, stream || undefined)}${history}</div>
+<div id="lives" data-live>${lives.length > 0 ? panels : !history && answer.unchecked.length === 0 && notFound}${!isOnlyStream && answer.paused.map(pausedNote)}${!isOnlyStream && answer.stopped.map(stoppedNote)}${notChecked(answer, stream || undefined)}${history}</div>
 <details id="another"><summary>Find another message</summary>${form}</details>`;
 };
 
@@ -83,7 +83,7 @@ const stoppedNote = (subscription: string): Html =>
 
 const notFound = html`
 <section class="why plain"><p>Nothing is stored under this key.</p>
-<span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, a message that was published before its topic had a subscription is never delivered, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
+<span class="hint">Check the spelling. A message that waits in Pub/Sub may have no record yet, a message that was published before its topic had a subscription is never delivered, one that was replaced under its delay id leaves no record outside a stream, and the record of a handled message expires after 8 days (DEDUP_TTL_SECONDS).</span></section>`;
 
 const orderedStreamOf = ({ orderedAs, place }: MessageHistory) => orderedAs ?? place?.stream;
 

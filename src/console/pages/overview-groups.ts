@@ -39,7 +39,7 @@ export function causeCard(
   const deed = {
     action: 'message.retryAll',
     label: 'Retry these now',
-    fields: { consumer, cause: cause.id },
+    fields: { form: view.system.randomId(), consumer, cause: cause.id },
   };
   return groupCard(group, {
     tone: 'wait',

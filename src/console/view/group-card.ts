@@ -1,4 +1,4 @@
-import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
+import { mostExamples, textCaveatOf } from '../../operator/diagnosis/cause-groups.ts';
 import type { Subject } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import { failureLine } from './failure.ts';
@@ -38,7 +38,7 @@ export function groupCard(
 ${size || html`<span class="size">${grouped(count)}</span>`}
 <div>
 <h2>${named(consumer)} <span class="badge ${tone}">${label}</span></h2>
-${cause.failure && html`<div>${failureLine(cause.failure)}</div>`}${text}
+${cause.failure && html`<div>${failureLine(cause.failure)}${textCaveatOf({ cause, count })}</div>`}${text}
 <small>${footer} · ${examples}${count > examples.length && ', …'}</small>
 </div>
 <div class="buttons">${buttons}</div>

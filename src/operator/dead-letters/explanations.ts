@@ -1,4 +1,5 @@
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
+import { closingOf } from '../../shared/failures/dead-letters/decide.ts';
 import {
   isKnownReason,
   type KnownReason,
@@ -53,3 +54,16 @@ export const textNoteOf = ({
   ]
     .filter(Boolean)
     .join('; ');
+
+const closingTexts = {
+  handled: 'handled',
+  discarded: 'discarded',
+  redriven: 'published again',
+  erased: 'erased',
+} as const;
+
+/** How a closed dead letter has ended, to follow "it was". */
+export function closingTextOf(letter: Parameters<typeof closingOf>[0]): string {
+  const how = closingOf(letter);
+  return how ? closingTexts[how] : 'retried or discarded';
+}

@@ -139,7 +139,7 @@ export async function prepareImport(
   const { config } = runtime;
   if (!(await hasDeadLetterStore(runtime)))
     throw invalid(
-      'an import needs the database, and it cannot be read or FIRESTORE_EMULATOR_HOST is missing: use redrive, which works on the topic',
+      'an import needs the database, and it cannot be read or FIRESTORE_EMULATOR_HOST is missing: use redrive with DEDUP_MODE=off, which works on the topic',
     );
   const [setup, registry] = await Promise.all([
     readableSubscription(runtime, name),

@@ -1,3 +1,4 @@
+import type { ShownFailure } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import { hash } from '../../shared/core/message.ts';
 
@@ -6,6 +7,15 @@ export function causeIdOf(reason: string, failure: Failure | undefined): string 
   const { name = '', code = '', causes = [], place = '' } = failure ?? {};
   return hash(JSON.stringify([reason, name, code, causes, place])).slice(0, 12);
 }
+
+/** A group does not compare the stored texts of its errors. Empty if that hides nothing. */
+export const textCaveatOf = ({
+  cause,
+  count,
+}: {
+  readonly cause: { readonly failure: ShownFailure | undefined };
+  readonly count: number;
+}): string => (cause.failure?.isTextOmitted && count > 1 ? ' (their error texts may differ)' : '');
 
 /** How many members of a group are named. */
 export const mostExamples = 5;

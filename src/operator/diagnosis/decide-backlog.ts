@@ -6,7 +6,7 @@ import type { Finding } from './describe.ts';
 import type { BacklogFacts, Limits } from './facts.ts';
 
 /** A running worker checks every minute whether its report is due. */
-const reportWithinMs = renewEveryMs + 120_000;
+export const reportWithinMs = renewEveryMs + 120_000;
 /** A backlog shows in a report once it is this old. */
 const noticedAfterMs = 30_000;
 

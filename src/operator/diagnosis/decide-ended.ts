@@ -36,6 +36,12 @@ export function ofEnded(
   return { ...ended('erased', erasedAtMs), isUncertain: !run && passed === 'done' };
 }
 
+/** Whether the key of a closed dead letter has been published again since. */
+export const isPublishedAgain = ({ place, letter, delay, entry }: MessageFacts): boolean =>
+  !place &&
+  letter?.state === 'closed' &&
+  ((delay ?? entry)?.writtenAtMs ?? 0) > (letter.writtenAtMs ?? Number.POSITIVE_INFINITY);
+
 /** A redrive resets the attempts of its message, which has not run since. */
 const awaitsCopy = (letter: LetterFacts, run: MessageFacts['run']): boolean =>
   closingOf(letter) === 'redriven' &&

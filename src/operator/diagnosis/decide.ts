@@ -26,7 +26,7 @@ import type { Parked } from '../../shared/fifo/store.ts';
 import { isCounterOf, relayBackoffMs } from '../../shared/outbox/decide.ts';
 import { withBacklog } from './decide-backlog.ts';
 import { divertedOf } from './decide-diversion.ts';
-import { ofEnded } from './decide-ended.ts';
+import { isPublishedAgain, ofEnded } from './decide-ended.ts';
 import { withPauses } from './decide-paused.ts';
 import { predatedOf } from './decide-predated.ts';
 import { withReplay } from './decide-replaying.ts';
@@ -461,6 +461,9 @@ function runsAgain(letter: LetterFacts, run: Stored<DedupRecord> | undefined): b
   return Boolean(reopening?.wasDone) && letter.deadAtMs < (reopening?.atMs ?? 0);
 }
 
+const ofEndedOrAgain: typeof ofEnded = (facts, passed) =>
+  (isPublishedAgain(facts) && ofPublisher(facts)) || ofEnded(facts, passed);
+
 /** The consumer's records take precedence over the publisher's. */
 function ofMessage(facts: MessageFacts): Finding {
   const { place, cursor, run, letter, parked, stream, coveringReplay: replay, nowMs } = facts;
@@ -481,7 +484,7 @@ function ofMessage(facts: MessageFacts): Finding {
   }
   if (run && isRunning && (!passed || isOpen || run.writtenAtMs + run.record.leaseMs > run.nowMs))
     return ofRun(run);
-  const ended = ofEnded(facts, passed);
+  const ended = ofEndedOrAgain(facts, passed);
   if (ended) return ended;
   if (run && (passed === 'done' ? isDead || run.record.state === 'failed' : isDead && !parked))
     return {

@@ -14,7 +14,13 @@ export type Backlog = {
 };
 
 const earliestOf = (problems: readonly Problem[]): number =>
-  Math.min(...problems.map(({ diagnosis }) => diagnosis.sinceMs ?? diagnosis.dueAtMs ?? 0));
+  Math.min(
+    ...problems.map(
+      ({ diagnosis: { cause, sinceMs, dueAtMs } }) =>
+        // A retry is late only from its due time.
+        (cause === 'retry-requested' ? dueAtMs : undefined) ?? sinceMs ?? dueAtMs ?? 0,
+    ),
+  );
 
 /** @param isCut not every stream or retry was diagnosed */
 export function backlogsOfConsumers(problems: readonly Problem[], isCut: boolean): Backlog[] {

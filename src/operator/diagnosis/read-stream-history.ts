@@ -19,7 +19,7 @@ export type StreamHistory = {
   readonly otherNames: readonly string[];
   /** One for each consumer and origin. */
   readonly consumers: readonly ListedStream[];
-  /** The latest messages, if the stream has no consumer. */
+  /** The latest messages, if the stream has no consumer. Empty if only one consumer was looked for. */
   readonly unconsumed: readonly StreamMessage[];
   /** The consumers for which the reads did not suffice, with their last sequence numbers. */
   readonly unchecked: readonly { readonly consumer: string; readonly last: number | undefined }[];
@@ -67,7 +67,7 @@ export async function readStreamHistory(
     otherNames: numbering ? await otherNamesOf(reading, published) : [],
     consumers,
     unconsumed:
-      numbering && positions.length === 0
+      numbering && positions.length === 0 && only === undefined
         ? await readUnconsumed(reading, published, numbering)
         : [],
     unchecked,

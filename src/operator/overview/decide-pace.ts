@@ -1,12 +1,13 @@
-import type { ActivityBucket, Waits } from '../../shared/backends/store/services.ts';
+import type { Waits } from '../../shared/backends/store/services.ts';
 import { bucketMs } from '../../shared/registry/decide-activity.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
+import { reportWithinMs } from '../diagnosis/decide-backlog.ts';
 
 /** How fast a subscription works, and how far behind it is. Reports are up to six minutes late. */
 export type Pace = {
   /** Messages handled per second, over the last ten to fifteen minutes. */
   readonly perSecond: number;
-  /** How long messages had lately waited when they started; absent if none was reported. */
+  /** The mean wait of the messages in the latest five minutes; absent if the workers are idle. */
   readonly waitMs?: number;
   /** Absent until two periods of five minutes can be compared. */
   readonly trend?: 'rising' | 'falling' | 'steady';
@@ -18,6 +19,7 @@ export type Pace = {
 const leastMs = 5_000;
 /** A few messages at once are no rate. */
 const shortestSpanMs = 60_000;
+const idleAfterMs = 120_000;
 
 /** @returns `undefined` if no worker has reported its activity */
 export function paceOf(
@@ -25,26 +27,24 @@ export function paceOf(
   nowMs: number,
 ): Pace | undefined {
   if (!registered?.activity) return undefined;
-  const { buckets } = registered.activity;
+  // Workers that have not reported in time have stopped.
+  const untilMs = Math.max(registered.lastSeenAtMs, nowMs - reportWithinMs);
+  const { buckets, lastHandledAtMs = 0 } = registered.activity;
   const fromMs = (Math.floor(nowMs / bucketMs) - 2) * bucketMs;
   const recent = buckets.filter(({ startMs }) => startMs >= fromMs);
   const wasActive = buckets.some(({ startMs }) => startMs === fromMs - bucketMs);
   const beganMs = wasActive ? fromMs : (recent[0]?.firstMs ?? recent[0]?.startMs ?? fromMs);
-  const rateUntil = (untilMs: number) =>
-    (1_000 * handledIn(recent.filter(({ startMs }) => startMs < untilMs))) /
-    Math.max(untilMs - beganMs, shortestSpanMs);
-  // Workers report at different times, so only the oldest period has the counts of all.
-  const perSecond = Math.max(rateUntil(registered.lastSeenAtMs + 1), rateUntil(fromMs + bucketMs));
-  const [latest, earlier] = recent.flatMap(({ waits }) => waits ?? []).reverse();
+  const handled = recent.reduce((sum, one) => sum + one.handled, 0);
+  const perSecond = (1_000 * handled) / Math.max(untilMs - beganMs, shortestSpanMs);
+  // The last waits of a backlog that has gone say nothing about the next message.
+  const isIdle = untilMs - lastHandledAtMs > idleAfterMs;
+  const [latest, earlier] = isIdle ? [] : recent.flatMap(({ waits }) => waits ?? []).reverse();
   return {
     perSecond: Number(perSecond.toPrecision(3)),
     ...(latest && { waitMs: Math.round(latest.meanMs) }),
     ...(latest && earlier && trendOf(earlier, latest)),
   };
 }
-
-const handledIn = (buckets: readonly ActivityBucket[]): number =>
-  buckets.reduce((sum, { handled }) => sum + handled, 0);
 
 function trendOf(earlier: Waits, latest: Waits): Pick<Pace, 'trend' | 'caughtUpAtMs'> {
   const [changeMs, elapsedMs] = [latest.meanMs - earlier.meanMs, latest.atMs - earlier.atMs];

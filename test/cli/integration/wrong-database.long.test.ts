@@ -138,6 +138,14 @@ test('a command fails for an invalid numeric setting that it uses', async () => 
   );
 });
 
+test('a service without a database is served by message and redrive, or told how', async () => {
+  const variables = { GOOGLE_CLOUD_PROJECT: 'unused' };
+  const onRedis = { ...variables, STORE: 'redis', REDIS_URL: `redis://127.0.0.1:${closed.port}` };
+  for (const line of ['message k', 'redrive --list'])
+    expect(await outcomeOf(line, onRedis)).not.toContain('holds no toolkit records');
+  expect(await outcomeOf('redrive --list', variables)).toMatch(/STORE=redis.*DEDUP_MODE=off$/);
+});
+
 test('migrate does not write to DATABASE_URL if STORE is firestore', async () => {
   expect(await outcomeOf('migrate', { ...inSchema('unrelated'), STORE: 'firestore' })).toMatch(
     /^failed: STORE is firestore/,

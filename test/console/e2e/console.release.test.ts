@@ -56,8 +56,16 @@ test('after an outage, the overview has one card for each group, and its button 
   expect(await page.content()).not.toContain(secret);
 
   isDown = false;
+  const posted = page.waitForRequest((request) => request.method() === 'POST');
   await page.getByRole('button', { name: 'Retry these now' }).click();
   expect(await textOf(page, '.outcome')).toContain('for 16 of 16 messages');
+  // The second request of a double click gets the first one's result.
+  const again = await page.evaluate(
+    (body) =>
+      fetch('', { method: 'POST', body: new URLSearchParams(body) }).then((one) => one.text()),
+    (await posted).postData() ?? '',
+  );
+  expect(again).toContain('for 16 of 16 messages');
   for (const name of ['Resume these streams', 'Retry all']) {
     await page.goto(url);
     await page.getByRole('button', { name }).click();

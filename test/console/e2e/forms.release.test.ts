@@ -286,3 +286,13 @@ test('on a phone, the labels of the delay chart keep their size, and fit the scr
   expect(label?.height).toBeGreaterThan(12);
   expect(await page.evaluate(() => document.documentElement.scrollWidth)).toBe(viewport.width);
 });
+
+test('a page that the browser restores from its cache is loaded again, without its result', async () => {
+  const page = await open((await consoleOf(await withDelayed())).url);
+  await press(page, 'Pause');
+  // Playwright turns the back/forward cache off.
+  const loaded = page.waitForEvent('load');
+  await page.evaluate("dispatchEvent(new PageTransitionEvent('pageshow', { persisted: true }))");
+  await loaded;
+  expect(await page.locator('.outcome').count()).toBe(0);
+});

@@ -21,3 +21,16 @@ test('every failure is logged, and each stack once a minute', () => {
     [0, 60, 120].flatMap((id) => [declined(id).message, timedOut(id).message]),
   );
 });
+
+test('an entry without its repeated stack keeps the text of its cause', () => {
+  const entries: object[] = [];
+  const note = (fields: object) => void entries.push(fields);
+  const log = guardedLog({ debug: note, info: note, warn: note, error: note });
+  for (const text of ['null value', 'no such table'])
+    log.warn(failureOf(new Error('Failed query', { cause: new Error(text) }), true), 'failed');
+  expect(entries[1]).toEqual({
+    reason: 'Failed query',
+    error: 'Error',
+    causedBy: ['Error: no such table'],
+  });
+});

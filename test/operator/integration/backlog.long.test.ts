@@ -48,7 +48,7 @@ test('status and the console show the rate, and when a falling wait will end', a
   });
   const [host, project] = [emulator().env.PUBSUB_EMULATOR_HOST, environment().GOOGLE_CLOUD_PROJECT];
   const page = await (await fetch(`http://${host}/console/@${project}/`)).text();
-  for (const text of ['12/min', '5 min<br><small>falling, ends in about 1 min'])
+  for (const text of ['12/min', '5 min</span><br><small>falling, ends in about 1 min'])
     expect(page).toContain(text);
 });
 

@@ -115,7 +115,10 @@ describe('a message that no handler has finished is not called done', () => {
     const { ptk, publish, passed } = await shop();
     await publish('bad');
     await passed(1);
+    const [{ id = '' } = {}] = await collected(ptk.deadLetters.list());
     await ptk.deadLetters.discard({ key: 'bad' });
+    expect((await cli('dead-letters', 'show', id)).text).toContain('it was discarded.');
+    expect((await pageOf('dead-letters', { id })).markup).toContain('it was discarded at');
     expect((await cli('message', 'bad')).text).toMatch(/and was discarded\.\n.*, discarded \d{4}-/);
     expect((await pageOf('message', { key: 'bad' })).texts('li', 'discarded')).toEqual([
       expect.stringMatching(/^discarded \d{4}-/),
@@ -123,6 +126,24 @@ describe('a message that no handler has finished is not called done', () => {
     await storedIn(ptk, 'dead-letters').update({ closing: null });
     expect(await endsOf('bad')).toEqual(['discarded, closed']);
   });
+});
+
+test('a discarded key that is delayed again is shown as delayed', async () => {
+  const { ptk, publish } = await shop();
+  await publish('bad', { stream: undefined });
+  await ptk.deadLetters.discard({ key: 'bad' });
+  await publish('bad', { stream: undefined, delayMs });
+  expect(await endsOf('bad')).toEqual(['not-due, delayed']);
+});
+
+test('a group of blocked streams says that their stored error texts may differ', async () => {
+  const { ptk, publish } = await shop({ errorDetails: true });
+  for (const text of ['card declined', 'bank down']) await publish(text, { stream: text, text });
+  await expect.poll(() => ptk.streams.blocked()).toHaveLength(2);
+  const page = await pageOf('streams');
+  const asked = await page.submit(page.formOf('Skip their failed messages'));
+  for (const shown of [(await cli('streams', 'blocked')).text, page.markup, asked.markup])
+    expect(shown).toContain('their error texts may differ');
 });
 
 describe('the name of a stream', () => {
@@ -193,6 +214,9 @@ describe('the name of a stream', () => {
     const { ptk, publish, passed } = await shop();
     await ptk.publish('unread', { key: 'alone', stream: 'lonely', text: '' });
     expect((await cli('message', 'lonely')).text).toMatch(/No consumer has seen it.\n +1 .* alone/);
+    expect((await cli('message', 'lonely', '--consumer', 'other')).text).toMatch(
+      /Consumer other has not seen it.*others\.$/,
+    );
     for (const key of ['paid', 'bad']) await publish(key);
     await passed(2);
     await storedIn(ptk, 'streams').clear();

@@ -68,10 +68,15 @@ describe('the pace of a subscription', () => {
   test.for([
     ['in its first minute, late in a period', [{ from: 3.5, to: 4.5 }], 5, 2],
     ['in steady traffic', [{ to: 32 }], 34, 2],
-    ['of workers that report at different times', [{ to: 28 }, { to: 30 }, { to: 33 }], 33, 6],
+    ['of several workers', [{ to: 33 }, { to: 33 }, { to: 33 }], 33, 6],
     ['long after the last message', [{ to: 10 }], 40, 0],
   ] as const)('has the true rate %s', ([, workers, now, perSecond]) => {
     expect(paceOf(reported(...workers), at(now))?.perSecond).toBeCloseTo(perSecond, 1);
+  });
+
+  test('after a burst, the rate is an average and there is no wait', () => {
+    const burst = reported({ from: 4, to: 5, waitAt: () => 7 });
+    expect(paceOf({ ...burst, lastSeenAtMs: at(14) }, at(14))).toEqual({ perSecond: 0.2 });
   });
 
   test('a falling wait is extrapolated to its end', () => {

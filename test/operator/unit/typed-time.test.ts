@@ -36,6 +36,8 @@ test.for([
   [' 2027-07-07 14:30:59 ', '2027-07-07T12:30:59Z'],
   ['2027-01-07 14:30:00 UTC', '2027-01-07T14:30Z'],
   ['2027-01-07 14:30:00 -05:00', '2027-01-07T19:30Z'],
+  ['2027-01-07 14:30:00 +01:00 (Europe/Berlin)', '2027-01-07T13:30Z'],
+  ['2027-01-07 14:30 utc', '2027-01-07T14:30Z'],
   ['2027-10-31 02:30 +01:00', '2027-10-31T01:30Z'],
 ] as const)('the due time "%s", typed in Berlin, is %s', ([text, expected]) =>
   expect(dueTimestampOf({ at: dueOfText('at', text, 'Europe/Berlin') }, nowMs)).toBe(
@@ -46,7 +48,9 @@ test.for([
 test.for([
   ['2027-03-28 02:30', 'Europe/Berlin', 'occurs twice or never'],
   ['2027-10-31 02:30', 'Europe/Berlin', 'occurs twice or never'],
-  ['2027-02-30 09:00', 'Europe/Berlin', 'occurs twice or never'],
+  ['2027-02-30 09:00', 'Europe/Berlin', 'or a time such as'],
+  ['2027-01-17 14.30', 'Europe/Berlin', 'or a time such as'],
+  ['2027-01-17', 'Europe/Berlin', 'or a time such as'],
   ['2027-01-07 14:30', undefined, 'has no time zone'],
 ] as const)('the due time %s in the zone %s is refused', ([text, zone, why]) =>
   expect(() => dueOfText('at', text, zone)).toThrow(why),
