@@ -132,9 +132,9 @@ describe('during an outage', () => {
 
     const overview = await fetchPage(url);
     // The two rows of the subscriptions are the last on the page.
-    const cells = overview.texts('td').slice(-26);
+    const cells = overview.texts('td').slice(-28);
     // The compared columns are: problem, running, retrying, parked, delayed and dead letters.
-    expect([0, 13].map((row) => [cells[row + 1], ...cells.slice(row + 3, row + 8)])).toEqual([
+    expect([0, 14].map((row) => [cells[row + 1], ...cells.slice(row + 4, row + 9)])).toEqual([
       ['retrying', '0', '1', '0', '0', '12'],
       ['', '0', '0', '0', '1', '0'],
     ]);

@@ -251,7 +251,7 @@ const consoleOf = async ({ projectId }: Toolkit) =>
 async function readConsole(ptk: Toolkit) {
   const { texts, markup } = await fetchPage(await consoleOf(ptk));
   const cellsBefore = markup.split('class="table subscriptions"')[0]?.match(/<td /g)?.length;
-  const [, state = '', , , retries = '', parked, delayed, deadLetters] =
+  const [, state = '', , , , retries = '', parked, delayed, deadLetters] =
     texts('td').slice(cellsBefore);
   const [retrying, queued = 0] = retries.match(/\d+\+?/g) ?? [];
   const badge = (what: string) =>
