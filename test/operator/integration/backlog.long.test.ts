@@ -52,7 +52,7 @@ test('status and the console show the rate, and when a falling wait will end', a
     expect(page).toContain(text);
 });
 
-test('a delay is no wait, for its message or for the next one of its stream', async () => {
+test('the delay of a message is no wait', async () => {
   const publisher = await connectedAnew();
   await work(async () => {
     await publisher.publish('events', [

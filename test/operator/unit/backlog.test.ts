@@ -49,6 +49,12 @@ describe('the wait of a message', () => {
   test.for([
     ['its publish time', {}, {}, 10],
     ['its due time', {}, { 'ptk-deliver-at': new Date(at(7)).toISOString() }, 3],
+    [
+      'the due time of an earlier message of its stream',
+      {},
+      { 'ptk-seq': '2', 'ptk-source': `o=abcdefgh n=2 t=5 w=1:${at(6) / 1_000}` },
+      4,
+    ],
     ['the end of a requested retry delay', { waitedUntilMs: at(9) }, {}, 1],
   ] as const)('counts from %s', ([, context, attributes, minutes]) => {
     const waits = waitOf(jobOf(at(0), at(10), context, attributes), at(12));
