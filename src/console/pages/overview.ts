@@ -26,7 +26,16 @@ import { type Panel, panelsOf } from '../reads/decide-problems.ts';
 import { printedCommand } from '../view/command.ts';
 import { toneOf } from '../view/diagnosis.ts';
 import { type Html, html } from '../view/html.ts';
-import { count, distance, lengthOf, linkTo, named, plural, prose, shortCount } from '../view/parts.ts';
+import {
+  count,
+  distance,
+  lengthOf,
+  linkTo,
+  named,
+  plural,
+  prose,
+  shortCount,
+} from '../view/parts.ts';
 import { problemTable } from '../view/problems.ts';
 import { stateBadge } from '../view/states.ts';
 import type { Page, Section } from '../view/view.ts';
