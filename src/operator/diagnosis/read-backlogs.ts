@@ -1,8 +1,8 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Cause, Problem } from '../../shared/core/diagnosis.ts';
-import { maxCountedInFull } from '../overview/decide-budget.ts';
 import { graceMs } from './decide.ts';
 import type { Reading } from './reading.ts';
+import { maxCountedInFull } from './sources.ts';
 
 /** Work that is late, while running processes work through it. It is no problem. */
 export type Backlog = {

@@ -53,3 +53,5 @@ export type Page<Row> = ReadResult & RowPage<Row>;
 
 /** Counts stop here, so that their cost is bounded. */
 export const maxCounted = 10_000;
+/** Firestore bills 1,000 reads for a count this high. */
+export const maxCountedInFull = 1_000_000;

@@ -1,4 +1,4 @@
-import { maxCounted } from '../diagnosis/sources.ts';
+import { maxCounted, maxCountedInFull } from '../diagnosis/sources.ts';
 import { countedInOneRead } from './decide.ts';
 
 /** How far the counts look. It changes how exact they are in a large backlog, never their meaning. */
@@ -16,9 +16,6 @@ export type CountBudget = {
 
 /** The budget of the console's menu, which every page pays. */
 export const badgeReads = 20;
-
-/** Firestore bills 1,000 reads for a count this high. */
-export const maxCountedInFull = 1_000_000;
 
 /** @param reads infinite if the reads may grow with what is counted */
 export function budgetOf(reads: number): CountBudget {
