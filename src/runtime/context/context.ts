@@ -184,8 +184,9 @@ export function createRuntimeContext<Transaction>(
     const opened = await ports.store();
     // A command or a function reports a full server instead.
     if (preset.hasTimers) await opened.waitForConnection?.();
-    // The console creates no schema at DATABASE_URL, which may be meant for other data.
-    if (config.mayCreate && !config.postgres) await opened.migrate?.();
+    // Without STORE=postgres, the console's DATABASE_URL may be meant for other data.
+    const isMeant = !config.postgres || config.settings.STORE === 'postgres';
+    if (config.mayCreate && isMeant) await opened.migrate?.();
     await opened.checkSchema?.();
     registration.touch();
     projectGuard.saveTopics();

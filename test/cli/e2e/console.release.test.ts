@@ -39,7 +39,7 @@ async function start(args: readonly string[], env: Readonly<Record<string, strin
         NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
         GOOGLE_CLOUD_PROJECT: project,
         ...databaseEnvironment(project),
-        // Without `STORE`, the console would not use a database that has no schema yet.
+        // Without `STORE`, the console would not create the schema.
         ...(onPostgres && { STORE: 'postgres' }),
         ...emulator.env,
         ...env,
