@@ -1,5 +1,7 @@
+import { thorough } from '../../../../src/operator/diagnosis/read-problems.ts';
 import type { Operator } from '../../../../src/operator/operator.ts';
 import type { Diagnosis } from '../../../../src/shared/core/diagnosis.ts';
+import type { Clock } from '../../../../src/shared/core/ports.ts';
 import { recordIdOfCopy } from '../../../../src/shared/failures/dead-letters/copies.ts';
 import { selectionOf } from '../../../../src/shared/failures/dead-letters/filter.ts';
 import type { Machine } from '../../engine/machine.ts';
@@ -15,9 +17,19 @@ import type { World } from './run.ts';
  */
 export function observerOf(world: World): Operator {
   const { system, ...plain } = world.startMachine('observer', 0, false);
+  const clock: Clock = {
+    ...system.clock,
+    afterTurn: (run) => queueMicrotask(run),
+    // Time stands still during a view, so the pauses in which `status` watches a backlog end at once.
+    after(delayMs, run) {
+      if (!thorough.pausesMs?.includes(delayMs)) return system.clock.after(delayMs, run);
+      queueMicrotask(run);
+      return () => {};
+    },
+  };
   const machine: Machine = {
     ...plain,
-    system: { ...system, clock: { ...system.clock, afterTurn: (run) => queueMicrotask(run) } },
+    system: { ...system, clock },
     call: async (_, apply) => apply(),
     here: (run) => run(),
     reach: (port) => port,
