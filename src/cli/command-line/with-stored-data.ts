@@ -2,12 +2,25 @@ import { unknownNameText } from '../../operator/names/known-names.ts';
 import { operatorOf } from '../../operator/operator.ts';
 import { withHint } from '../../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
+import { errorCodeOf } from '../../shared/core/errors.ts';
 import type { DatabaseCall } from './invocation.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { type CommandConfig, withRuntime } from './with-runtime.ts';
 
-const redriveHint =
-  '. If it has no database, set STORE=redis, or with a custom store DEDUP_MODE=off';
+/** A service with its keys in Redis or in a custom store may have no database. */
+const mayLackDatabase = ({ name }: DatabaseCall, config: CommandConfig): boolean =>
+  !config.postgres &&
+  (config.keyStore === 'redis'
+    ? name === 'message' || name === 'redrive'
+    : name === 'redrive' && config.settings.DEDUP_MODE === 'off');
+
+function hintOf({ name }: DatabaseCall, config: CommandConfig, error: unknown): string {
+  if (name !== 'redrive' || config.postgres) return config.firestoreHint;
+  const isEmulatorDown = config.emulators.firestore && errorCodeOf(error) === 'STORE_UNAVAILABLE';
+  return isEmulatorDown
+    ? ''
+    : '. If it has no database, set STORE=redis, or with a custom store DEDUP_MODE=off';
+}
 
 /**
  * `withRuntime` for a command that shows or changes the stored data of services. It fails on a
@@ -20,10 +33,10 @@ export const withStoredData = <T>(
   run: (runtime: OpenRuntime) => Promise<T>,
 ): Promise<T> =>
   withRuntime(config, async (runtime) => {
-    const hint = call.name === 'redrive' && !config.postgres ? redriveHint : config.firestoreHint;
+    if (mayLackDatabase(call, config)) return run(runtime);
     await operatorOf(runtime)
       .names.refuseEmptyDatabase()
-      .catch((error: unknown) => Promise.reject(withHint(error, hint)));
+      .catch((error: unknown) => Promise.reject(withHint(error, hintOf(call, config, error))));
     // This check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.dialog?.warnOfUnknown(unknown, unknownNameText(unknown));

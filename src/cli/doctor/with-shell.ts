@@ -4,7 +4,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import type { DatabaseCall } from '../command-line/invocation.ts';
 import { type Location, locationOf } from '../command-line/location.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';
-import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
+import { commandConfig } from '../command-line/with-runtime.ts';
 import { withStoredData } from '../command-line/with-stored-data.ts';
 import type { Shell } from './action-commands.ts';
 
@@ -25,8 +25,5 @@ export async function withShell<T>(
   const config = 'consumer' in flags ? await withNamedConsumer(given, flags) : given;
   const location = locationOf(config, flags);
   const shell = { projectId: config.projectId, tasksEmulator: config.emulators.tasks, location };
-  const inShell = (runtime: OpenRuntime) => run(runtime, shell);
-  // A service with its keys in Redis may have no database.
-  const isOfRedis = call.name === 'message' && !config.postgres && config.keyStore === 'redis';
-  return isOfRedis ? withRuntime(config, inShell) : withStoredData(call, config, inShell);
+  return withStoredData(call, config, (runtime) => run(runtime, shell));
 }

@@ -20,7 +20,7 @@ import { confirm, confirmMany } from '../command-line/dialog.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 import { locationOf } from '../command-line/location.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';
-import { commandConfig, withRuntime } from '../command-line/with-runtime.ts';
+import { commandConfig } from '../command-line/with-runtime.ts';
 import { withStoredData } from '../command-line/with-stored-data.ts';
 import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
@@ -136,10 +136,7 @@ export async function runRedrive(
     );
     return warning !== undefined && found === 0 ? 1 : 0;
   };
-  const mayLackDatabase =
-    !config.postgres &&
-    (config.keyStore === 'redis' || environment.DEDUP_MODE?.toLowerCase() === 'off');
-  return mayLackDatabase ? withRuntime(config, run) : withStoredData(invocation, config, run);
+  return withStoredData(invocation, config, run);
 }
 
 /**
