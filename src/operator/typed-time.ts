@@ -27,22 +27,22 @@ export function dueOfText(name: string, typed: string, zone?: string): string {
   const isNow = /^(just )?now$/i.test(text) || durationMsOf(/^(.*) ago$/.exec(text)?.[1] ?? '') > 0;
   const waitMs = isNow ? 0 : durationMsOf(text.replace(/^in /i, ''));
   const at = Number.isNaN(waitMs) ? withZone(name, text, zone) : `PT${Math.ceil(waitMs) / 1_000}S`;
-  // Without a zone, the error of a complete time names the missing offset.
-  if (!localTimeOf(at) && attempted(() => dueTimestampOf({ at }, 0, name)) === undefined)
+  try {
+    dueTimestampOf({ at }, 0, name);
+    return at;
+  } catch (error) {
+    // The error of a complete time without a zone names the missing offset.
+    if (localTimeOf(at)) throw error;
     throw malformed(
       `${name} is ${JSON.stringify(text.slice(0, 40))}; it must be now, a duration with its unit such as 90s, 1h30m or 30d, or a time such as 2026-01-31 09:30 UTC`,
     );
-  dueTimestampOf({ at }, 0, name);
-  return at;
+  }
 }
 
-const localTimeOf = (text: string): Temporal.PlainDateTime | undefined => {
-  try {
-    return /^[\d-]{10}[T ][\d:.]+$/i.test(text) ? Temporal.PlainDateTime.from(text) : undefined;
-  } catch {
-    return undefined;
-  }
-};
+const localTimeOf = (text: string): Temporal.PlainDateTime | undefined =>
+  /^[\d-]{10}[T ][\d:.]+$/i.test(text)
+    ? attempted(() => Temporal.PlainDateTime.from(text))
+    : undefined;
 
 function withZone(name: string, typed: string, zone: string | undefined): string {
   // A tooltip adds the zone's name to the offset.
