@@ -1,7 +1,9 @@
 import { importWarning } from '../../operator/dead-letters/explanations.ts';
 import { mostExamples } from '../../operator/diagnosis/cause-groups.ts';
 import { groupProblems, isGroupCut } from '../../operator/diagnosis/decide-groups.ts';
+import { describeBacklog } from '../../operator/diagnosis/describe-backlog.ts';
 import { describeUnowned } from '../../operator/diagnosis/describe-unowned.ts';
+import type { Backlog } from '../../operator/diagnosis/read-backlogs.ts';
 import { titles } from '../../operator/diagnosis/titles.ts';
 import { toolkitCommand } from '../../operator/diagnosis/toolkit-command.ts';
 import type { Attention } from '../../operator/reports/attention.ts';
@@ -17,6 +19,7 @@ import { formatInstant, type Problem, stateOfCause } from '../../shared/core/dia
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { lettersText } from '../dead-letters/lines.ts';
+import { ageText } from '../redrive/table.ts';
 import { commandsOf, inspectionOf, isRetriedLetter, type Shell } from './action-commands.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
@@ -29,8 +32,7 @@ import { findingOfGroup, findingOfLetters, withResumeAll } from './group-finding
  */
 export function decideAttention(attention: Attention, shell: Shell): Required<CheckResult> {
   const { only, unknown, isEmpty } = attention;
-  const isAsked = ({ consumer }: { readonly consumer?: string }) =>
-    !only || !consumer || only.includes(consumer);
+  const isAsked: IsAsked = ({ consumer }) => !only || !consumer || only.includes(consumer);
   const all = merged([
     servicesOf(attention, isAsked),
     { findings: attention.standing.pauses.filter(isAsked).map(findingOfPause) },
@@ -55,7 +57,7 @@ export function decideAttention(attention: Attention, shell: Shell): Required<Ch
   return { ...outcome, notChecked: [...absent, ...outcome.notChecked], checked: [] };
 }
 
-type IsAsked = (subject: { readonly consumer?: string }) => boolean;
+type IsAsked = (subject: { readonly consumer?: string | undefined }) => boolean;
 
 function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked): CheckResult {
   const parts = registry.subscriptions
@@ -161,6 +163,14 @@ function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
 
 const [relay, delayed] = ['relay', 'delayed messages'];
 
+/** What `doctor` prints about a kind of work that has no problem and no backlog. */
+const soundTexts = {
+  outbox: [relay, 'no outbox message is overdue'],
+  streams: ['streams', 'none is blocked or stuck'],
+  retries: ['handlers', 'none is failing or hung'],
+  delays: [delayed, 'none is overdue'],
+} as const;
+
 /**
  * The title (`what`) of a problem's finding. Problems that have the same fix get the same title.
  */
@@ -195,7 +205,7 @@ function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shel
 
 function problemsOf(
   {
-    problems: { groups, notChecked, nowMs },
+    problems: { groups, backlogs, notChecked, nowMs },
     retrying,
     blocked,
     blockedSamples = [],
@@ -237,10 +247,17 @@ function problemsOf(
       why: 'the list is truncated; fix the problems above, and run this again',
     })),
   ];
-  const sound = (what: string, found: string, isOwn: (problem: Problem) => unknown): Checked[] =>
-    problems.some(isOwn)
-      ? []
-      : [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
+  const sound = (of: Backlog['of'], isOwn: (problem: Problem) => unknown): Checked[] => {
+    const [what, found] = soundTexts[of];
+    const late = backlogs.filter((one) => one.of === of && isAsked(one));
+    if (late.length > 0)
+      return late.map((one) => ({
+        what,
+        found: describeBacklog(one, ageText(nowMs - one.sinceMs)),
+      }));
+    if (problems.some(isOwn)) return [];
+    return [{ what, found: gaps.length > 0 ? `${found}, as far as checked` : found }];
+  };
   return {
     findings: withResumeAll([
       ...grouped.groups.map((group) =>
@@ -252,16 +269,15 @@ function problemsOf(
     ]),
     notChecked: gaps,
     checked: [
-      ...sound(relay, 'no outbox message is overdue', (one) => whatOf(one) === relay),
+      ...sound('outbox', (one) => whatOf(one) === relay),
       ...(grouped.groups.some(({ cause }) => cause.kind === 'blocked')
         ? []
-        : sound('streams', 'none is blocked or stuck', ({ stream }) => stream)),
+        : sound('streams', ({ stream }) => stream)),
       ...sound(
-        'handlers',
-        'none is failing or hung',
+        'retries',
         ({ diagnosis: { state, failure } }) => failure || /retrying|hung/.test(state),
       ),
-      ...sound(delayed, 'none is overdue', ({ diagnosis }) => diagnosis.state === 'delayed'),
+      ...sound('delays', ({ diagnosis }) => diagnosis.state === 'delayed'),
     ],
   };
 }

@@ -1,4 +1,4 @@
-import { type Cause, missingCauses } from '../../shared/core/diagnosis.ts';
+import { type Cause, missingCauses, type Problem } from '../../shared/core/diagnosis.ts';
 import { renewEveryMs } from '../../shared/registry/decide.ts';
 import { bucketMs } from '../../shared/registry/decide-activity.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
@@ -38,6 +38,13 @@ function isUsual(sinceMs: number, atMs: number, usualMs: number): boolean {
   return atMs - sinceMs <= 2 * usualMs + noticedAfterMs;
 }
 
+/** @param usual the reports by which the wait is usual */
+const waitingBy = (usual: readonly { readonly usualMs: number }[]) =>
+  ({
+    level: 'waiting',
+    backlog: usual.some(({ usualMs }) => usualMs >= noticedAfterMs) ? 'reported' : 'unconfirmed',
+  }) as const;
+
 const mayBeInPubSub: readonly Cause[] = [...missingCauses, 'filtered'];
 
 /** Corrects a finding that was made without regard to the backlog of busy workers. */
@@ -48,29 +55,50 @@ export function withBacklog(
 ): Finding {
   const { cause, action, sequence, epoch, isPublisherUnseen, isStalled } = finding;
   const { sinceMs = 0, dueAtMs = sinceMs } = finding;
-  const waiting = { level: 'waiting', isBehindBacklog: true } as const;
   if (mayBeInPubSub.includes(cause)) {
     // With a short gap timeout, its user does not want to wait for the next report.
     const waitsForReport = (limits?.gapTimeoutMs ?? 0) >= renewEveryMs;
+    const usual = reports
+      .map(({ atMs, oldestAckedMs }) => ({ atMs, usualMs: oldestAckedMs }))
+      .filter(
+        ({ atMs, usualMs }) =>
+          (waitsForReport || usualMs >= noticedAfterMs) && isUsual(sinceMs, atMs, usualMs),
+      );
     // Protection: a message in the backlog of its subscription is not missing.
-    const isInBacklog = reports.some(
-      ({ atMs, oldestAckedMs: usualMs }) =>
-        (waitsForReport || usualMs >= noticedAfterMs) && isUsual(sinceMs, atMs, usualMs),
-    );
-    return isInBacklog
-      ? { ...waiting, cause: 'undelivered', sequence, epoch, sinceMs, isPublisherUnseen }
-      : finding;
+    if (usual.length === 0) return finding;
+    return {
+      ...waitingBy(usual),
+      cause: 'undelivered',
+      sequence,
+      epoch,
+      sinceMs,
+      isPublisherUnseen,
+    };
   }
+  const usual = reports
+    .map(({ atMs, oldestMs, oldestAckedMs }) => ({
+      atMs,
+      usualMs: Math.max(oldestMs, oldestAckedMs),
+    }))
+    .filter(({ atMs, usualMs }) => isUsual(dueAtMs, atMs, usualMs));
   // Protection: stored work behind a backlog is not overdue.
-  if (
-    !reports.some(({ atMs, oldestMs, oldestAckedMs }) =>
-      isUsual(dueAtMs, atMs, Math.max(oldestMs, oldestAckedMs)),
-    )
-  )
-    return finding;
+  if (usual.length === 0) return finding;
   if (cause === 'not-swept')
-    return { ...finding, ...waiting, cause: action ? 'parked' : 'undelivered' };
+    return { ...finding, ...waitingBy(usual), cause: action ? 'parked' : 'undelivered' };
   return cause === 'retry-requested' && isStalled && !finding.deadLetter
-    ? { ...finding, ...waiting, isStalled: false }
+    ? { ...finding, ...waitingBy(usual), isStalled: false }
     : finding;
 }
+
+/**
+ * Of overdue messages whose number falls, those that belong to the backlog. One that has waited more
+ * than twice as long as the newest of them is being overtaken.
+ */
+export function inDrainingBacklog(late: readonly Problem[], nowMs: number): Problem[] {
+  const usualMs = nowMs - Math.max(...late.map(lateSinceOf));
+  return late.filter((one) => isUsual(lateSinceOf(one), nowMs, usualMs));
+}
+
+/** A retry or a delayed message is late only from its due time. */
+export const lateSinceOf = ({ diagnosis: { cause, sinceMs, dueAtMs } }: Problem): number =>
+  (cause === 'retry-requested' ? dueAtMs : undefined) ?? sinceMs ?? dueAtMs ?? 0;

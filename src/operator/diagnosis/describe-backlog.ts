@@ -8,12 +8,19 @@ const subjects = {
   delays: ['due delayed message waits', 'due delayed messages wait'],
 } as const;
 
+export const backlogAdvice = {
+  reported: 'Its workers have reported a backlog, and `status` shows how far behind they are.',
+  unconfirmed:
+    'Its workers may be busy or have stopped. Their next report will show which, within seven minutes.',
+} as const;
+
 /** @param longest the longest wait, as the tool writes a duration */
-export function describeBacklog({ of, consumer, count }: Backlog, longest: string): string {
+export function describeBacklog(backlog: Backlog, longest: string): string {
+  const { of, consumer, count, isUnconfirmed } = backlog;
   const subject = `${count.isMore ? 'At least ' : ''}${count.count} ${subjects[of][Number(count.count > 1)]}`;
-  const where =
-    consumer === undefined
-      ? 'in a backlog that is being published'
-      : `behind the backlog of ${quoted(consumer)}`;
-  return `${subject} ${where}. The longest wait is ${longest}.`;
+  const wait = `The longest wait is ${longest}.`;
+  if (consumer === undefined) return `${subject} in a backlog that is being published. ${wait}`;
+  return isUnconfirmed
+    ? `${subject} for ${quoted(consumer)}. ${wait} ${backlogAdvice.unconfirmed}`
+    : `${subject} behind the backlog of ${quoted(consumer)}. ${wait}`;
 }

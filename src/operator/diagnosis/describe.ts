@@ -7,6 +7,7 @@ import {
 import { shortName } from '../../shared/core/names.ts';
 import type { FailedPublish } from '../../shared/fifo/cursor.ts';
 import { cancelReplayWords } from '../subscriptions/decide-replay.ts';
+import { backlogAdvice } from './describe-backlog.ts';
 import { orderAdviceOf, replayCommandsOf } from './describe-order.ts';
 import { predatedTexts } from './describe-predated.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
@@ -80,8 +81,7 @@ export function described(finding: Finding): Diagnosis {
     advice.push(
       printable(`Subscription ${finding.pause.subscription} is paused. ${untilResumed(finding)}`),
     );
-  if (finding.isBehindBacklog)
-    advice.push('Its workers have reported lately, and `status` shows how far behind they are.');
+  if (finding.backlog) advice.push(backlogAdvice[finding.backlog]);
   if (hasNewerEpoch) advice.push(afterRestore);
   advice.push(...orderAdviceOf(finding.outOfOrder));
   const command = replayCommandsOf(finding.outOfOrder)

@@ -1,6 +1,7 @@
 import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Cause, Problem } from '../../shared/core/diagnosis.ts';
 import { graceMs } from './decide.ts';
+import { inDrainingBacklog, lateSinceOf } from './decide-backlog.ts';
 import type { Reading } from './reading.ts';
 import { maxCountedInFull } from './sources.ts';
 
@@ -11,20 +12,15 @@ export type Backlog = {
   readonly count: Count;
   /** When the longest of the waits began. */
   readonly sinceMs: number;
+  /** No report of the workers shows the backlog yet, so they may also have stopped. */
+  readonly isUnconfirmed?: boolean;
 };
 
-const earliestOf = (problems: readonly Problem[]): number =>
-  Math.min(
-    ...problems.map(
-      ({ diagnosis: { cause, sinceMs, dueAtMs } }) =>
-        // A retry is late only from its due time.
-        (cause === 'retry-requested' ? dueAtMs : undefined) ?? sinceMs ?? dueAtMs ?? 0,
-    ),
-  );
+const earliestOf = (problems: readonly Problem[]): number => Math.min(...problems.map(lateSinceOf));
 
 /** @param isCut not every stream or retry was diagnosed */
 export function backlogsOfConsumers(problems: readonly Problem[], isCut: boolean): Backlog[] {
-  const waiting = problems.filter(({ diagnosis }) => diagnosis.isBehindBacklog);
+  const waiting = problems.filter(({ diagnosis }) => diagnosis.backlog);
   const kindOf = ({ stream }: Problem) => (stream === undefined ? 'retries' : 'streams');
   const groups = Map.groupBy(waiting, (one) => JSON.stringify([kindOf(one), one.consumer]));
   return [...groups.values()].flatMap((all) =>
@@ -34,6 +30,9 @@ export function backlogsOfConsumers(problems: readonly Problem[], isCut: boolean
           consumer: all[0].consumer,
           count: { count: all.length, isMore: isCut },
           sinceMs: earliestOf(all),
+          ...(all.every(({ diagnosis }) => diagnosis.backlog === 'unconfirmed') && {
+            isUnconfirmed: true,
+          }),
         }
       : [],
   );
@@ -56,9 +55,10 @@ export async function withoutDraining(
     cause: Cause,
     count: () => Promise<Count | undefined>,
   ) => {
-    const late = problems.filter(
+    const overdue = problems.filter(
       ({ diagnosis: one }) => one.cause === cause && one.level === 'problem' && !one.attempts,
     );
+    const late = inDrainingBacklog(overdue, queries.nowMs());
     const before = late.length > 0 && sources.pause && (await count());
     if (!before) return [];
     for (const pauseMs of pausesMs) {

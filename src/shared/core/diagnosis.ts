@@ -170,8 +170,11 @@ export type Diagnosis = {
    * own `pause()`.
    */
   readonly pause?: { readonly subscription: string; readonly sinceMs?: number };
-  /** It has waited long, but so have the messages that its workers last reported, or no report is due yet. */
-  readonly isBehindBacklog?: true;
+  /**
+   * It has waited long. `reported`: so have the messages that its workers last reported.
+   * `unconfirmed`: their last report is too early to tell, and the next one is not due yet.
+   */
+  readonly backlog?: 'reported' | 'unconfirmed';
   /** For `replaying`: the subscription whose replay has rewound the stream. */
   readonly replay?: { readonly subscription: string; readonly isRunning: boolean };
   /**

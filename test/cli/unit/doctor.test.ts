@@ -328,6 +328,21 @@ describe('doctor', () => {
     },
   );
 
+  test.each([
+    ['relay', { of: 'outbox' }, /^3 outbox messages wait in a backlog/],
+    ['streams', { of: 'streams', consumer: 'a' }, /^3 streams wait behind the backlog of a\./],
+    ['streams', { of: 'streams', consumer: 'a', isUnconfirmed: true }, /busy or have stopped/],
+  ] as const)('the check of the %s names its backlog %j', (what, kind, text) => {
+    const backlogs = [{ ...kind, count: { count: 3, isMore: false }, sinceMs: 0 }];
+    const { checked } = decideAttention(
+      { ...nothing, problems: { ...nothing.problems, backlogs } },
+      { projectId: 'shop', tasksEmulator: undefined },
+    );
+    expect(checked.filter((one) => one.what === what)).toEqual([
+      { what, found: expect.stringMatching(text) },
+    ]);
+  });
+
   test('reports unfinished dead-letter retries as not checked', () => {
     const letters = {
       groups: [],

@@ -145,13 +145,20 @@ describe('a stream that has waited since minute 1', () => {
   };
 
   test.for([
-    ['the workers handle messages that are as old', { to: 30, waitAt: backfill }, 35, 'parked'],
-    ['their last report is older than the wait', { to: 1 }, 6, 'parked'],
+    [
+      'the workers handle messages that are as old',
+      { to: 30, waitAt: backfill },
+      35,
+      'parked',
+      'reported',
+    ],
+    ['their last report is older than the wait', { to: 1 }, 6, 'parked', 'unconfirmed'],
     ['they handle only new messages', { to: 6 }, 7, 'not-swept'],
     ['they have stopped during a backlog', { to: 30, waitAt: backfill }, 37, 'not-swept'],
-  ] as const)('with its next message parked: %s', ([, work, now, cause]) => {
+  ] as const)('with its next message parked: %s', ([, work, now, cause, backlog]) => {
     const level = cause === 'parked' ? 'waiting' : 'problem';
-    expect(diagnosisOf('next', reported(work), now)).toMatchObject({ cause, level });
+    const diagnosis = diagnosisOf('next', reported(work), now);
+    expect([diagnosis.cause, diagnosis.level, diagnosis.backlog]).toEqual([cause, level, backlog]);
   });
 
   test('is overdue if its workers are running and idle', () => {
@@ -211,9 +218,11 @@ test.for([
   const late = { ...delay, dueAtMs: at(0), writtenAtMs: at(0) };
   const problem = { diagnosis: diagnose({ of: 'message', delay: late, nowMs: at(9) }) };
   const backlog = { of: 'delays', count: { count: 480, isMore: false }, sinceMs: at(0) };
-  expect(await withoutDraining(reading as never, [problem], [1, 1])).toEqual({
+  const old = { ...delay, dueAtMs: at(-60), writtenAtMs: at(-60) };
+  const overtaken = { diagnosis: diagnose({ of: 'message', delay: old, nowMs: at(9) }) };
+  expect(await withoutDraining(reading as never, [overtaken, problem], [1, 1])).toEqual({
     backlogs: kind === 'backlogs' ? [backlog] : [],
-    problems: kind === 'problems' ? [problem] : [],
+    problems: kind === 'problems' ? [overtaken, problem] : [overtaken],
   });
 });
 
