@@ -2,7 +2,6 @@ import { unknownNameText } from '../../operator/names/known-names.ts';
 import { operatorOf } from '../../operator/operator.ts';
 import { withHint } from '../../runtime/config/decide-database.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
-import { errorCodeOf } from '../../shared/core/errors.ts';
 import type { DatabaseCall } from './invocation.ts';
 import { unknownNameOf } from './unknown-name.ts';
 import { type CommandConfig, withRuntime } from './with-runtime.ts';
@@ -14,13 +13,8 @@ const mayLackDatabase = ({ name }: DatabaseCall, config: CommandConfig): boolean
     ? name === 'message' || name === 'redrive'
     : name === 'redrive' && config.settings.DEDUP_MODE === 'off');
 
-function hintOf({ name }: DatabaseCall, config: CommandConfig, error: unknown): string {
-  if (name !== 'redrive' || config.postgres) return config.firestoreHint;
-  const isEmulatorDown = config.emulators.firestore && errorCodeOf(error) === 'STORE_UNAVAILABLE';
-  return isEmulatorDown
-    ? ''
-    : '. If it has no database, set STORE=redis, or with a custom store DEDUP_MODE=off';
-}
+const redriveHint =
+  '. If it has no database, set STORE=redis, or with a custom store DEDUP_MODE=off';
 
 /**
  * `withRuntime` for a command that shows or changes the stored data of services. It fails on a
@@ -34,9 +28,12 @@ export const withStoredData = <T>(
 ): Promise<T> =>
   withRuntime(config, async (runtime) => {
     if (mayLackDatabase(call, config)) return run(runtime);
+    // The error of a stopped emulator already names its fix.
+    if (config.emulators.firestore && !config.postgres) await runtime.store();
+    const hint = call.name === 'redrive' && !config.postgres ? redriveHint : config.firestoreHint;
     await operatorOf(runtime)
       .names.refuseEmptyDatabase()
-      .catch((error: unknown) => Promise.reject(withHint(error, hintOf(call, config, error))));
+      .catch((error: unknown) => Promise.reject(withHint(error, hint)));
     // This check is only advice, so a missing index must not stop the command.
     const unknown = await unknownNameOf(runtime, call).catch(() => undefined);
     if (unknown) call.dialog?.warnOfUnknown(unknown, unknownNameText(unknown));
