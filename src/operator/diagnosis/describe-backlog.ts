@@ -1,4 +1,5 @@
 import { quoted } from '../../shared/core/quoted.ts';
+import { backlogAdvice } from './describe.ts';
 import type { Backlog } from './read-backlogs.ts';
 
 const subjects = {
@@ -6,12 +7,6 @@ const subjects = {
   retries: ['stored message waits', 'stored messages wait'],
   outbox: ['outbox message waits', 'outbox messages wait'],
   delays: ['due delayed message waits', 'due delayed messages wait'],
-} as const;
-
-export const backlogAdvice = {
-  reported: 'Its workers have reported a backlog, and `status` shows how far behind they are.',
-  unconfirmed:
-    'Its workers may be busy or have stopped. Their next report will show which, within seven minutes.',
 } as const;
 
 /** @param longest the longest wait, as the tool writes a duration */

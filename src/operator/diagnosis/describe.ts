@@ -7,7 +7,6 @@ import {
 import { shortName } from '../../shared/core/names.ts';
 import type { FailedPublish } from '../../shared/fifo/cursor.ts';
 import { cancelReplayWords } from '../subscriptions/decide-replay.ts';
-import { backlogAdvice } from './describe-backlog.ts';
 import { orderAdviceOf, replayCommandsOf } from './describe-order.ts';
 import { predatedTexts } from './describe-predated.ts';
 import { sinkAdviceOf } from './sink-advice.ts';
@@ -106,6 +105,12 @@ const lettersText = ({ rows, isMore }: NonNullable<Diagnosis['deadLetters']>): s
 
 export const outdatedLetterText =
   'The message was handled after it became a dead letter, so that dead letter only needs to be closed.';
+
+export const backlogAdvice = {
+  reported: 'Its workers have reported a backlog, and `status` shows how far behind they are.',
+  unconfirmed:
+    'Its workers may be busy or have stopped. Their next report will show which, within seven minutes.',
+} as const;
 
 const afterRestore =
   'Messages of a newer epoch also wait. If the publisher’s database was restored, the missing message may be erased: run pubsub-toolkit restored on this database.';
