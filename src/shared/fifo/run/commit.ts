@@ -2,9 +2,7 @@ import { waitOf } from '../../core/delivery.ts';
 import type { Version } from '../../core/ports.ts';
 import { isWrite } from '../../core/records.ts';
 import { finish } from '../../execution/finish.ts';
-import { toCompletedEntry } from '../arrival.ts';
 import {
-  advancedTo,
   blockAfterHead,
   type Cursor,
   cursorKeyOf,
@@ -12,14 +10,13 @@ import {
   waitingFor,
   withHeadSource,
   withLeaseReleased,
-  withPassedSource,
 } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { isPositionTaken, withoutConflicts } from '../parking/conflicts.ts';
-import { shortFingerprintOf } from '../parking/decide-conflicts.ts';
 import { type Parked, type ParkReason, parkedFor, unlessTooLarge } from '../store.ts';
 import type { StreamItem } from '../stream-item.ts';
 import { phaseOfNextRun, withClockRevision } from './claim.ts';
+import { cursorPast } from './decide-commit.ts';
 import { streamLostError } from './failures.ts';
 import type { Group, GroupEnd, Performed } from './group.ts';
 
@@ -45,10 +42,7 @@ async function planCommit(
   const isHeld = !stops && next !== undefined;
   const last = passed.at(-1);
   const existedMs = passOver?.joinsUntilMs();
-  const recent = passed.flatMap(({ item: { message, arrival, work } }) => {
-    const done = toCompletedEntry(arrival, message.publishTimeMs, existedMs);
-    return done ? { ...done, ...(work && { content: shortFingerprintOf(work.fingerprint) }) } : [];
-  });
+  const items = passed.map(({ item }) => item);
   const alone = last && group.isUnrecorded() && { unrecorded: last.item.position.seq };
   const wait = stops && waitOf(stops.action.verdict);
   const phase = isHeld ? phaseOfNextRun(layer) : undefined;
@@ -56,18 +50,9 @@ async function planCommit(
     const held = withClockRevision(layer, before);
     // A batch's transaction that seemed to fail has moved the cursor further.
     if (next && held.last >= next.position.seq) return withLeaseReleased(held);
-    const advanced = last
-      ? {
-          ...advancedTo(held, last.item.position.seq, recent),
-          ...alone,
-          blocked: blockAfterHead(last.blocked),
-        }
+    const behind = last
+      ? { ...cursorPast(held, items, existedMs), ...alone, blocked: blockAfterHead(last.blocked) }
       : held;
-    const behind = passed.reduce(
-      (cursor, { item: { arrival } }) =>
-        arrival.source ? withPassedSource(cursor, arrival.sequence, arrival.source) : cursor,
-      advanced,
-    );
     return isHeld
       ? keptFor(
           withHeadSource(behind, next.arrival.source),

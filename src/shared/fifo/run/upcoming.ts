@@ -2,7 +2,7 @@ import type { Message } from '../../core/message.ts';
 import { turnMs } from '../../core/time.ts';
 import { validWorkOf } from '../../dedup/identity.ts';
 import { arrivalOf } from '../arrival.ts';
-import { highestTouchedSequence } from '../cursor.ts';
+import { type Cursor, highestTouchedSequence } from '../cursor.ts';
 import { noDirective } from '../directives/decide.ts';
 import type { FifoLayer } from '../options.ts';
 import { hasParkedCopy } from '../parking/conflicts.ts';
@@ -16,10 +16,33 @@ import type { Turn } from './claim.ts';
 import { mayHaveCopy, mayRead } from './commit.ts';
 import { createPrefetcher } from './prefetch.ts';
 
-const after = ({ position }: StreamItem): StreamPosition => ({
+export const after = ({ position }: StreamItem): StreamPosition => ({
   ...position,
   seq: position.seq + 1,
 });
+
+export const identified = (
+  { dedup }: FifoLayer,
+  item: Omit<StreamItem, 'arrival'>,
+): StreamItem => ({
+  ...item,
+  arrival: arrivalOf(item.message, item.position),
+  work: validWorkOf(item.message, dedup.rules),
+});
+
+/** Whether a message may run after `last` without a turn of its own. */
+export function mayFollow(
+  layer: FifoLayer,
+  held: Cursor,
+  last: StreamItem,
+  message: Message,
+): boolean {
+  const arrival = arrivalOf(message, after(last));
+  // Protection: a run ends when a replay begins.
+  if (interruptsRun(held, message, arrival, layer.directive?.() ?? noDirective)) return false;
+  // Protection: a run continues only with a message that names its predecessor.
+  return continuesRun(held, last.arrival, arrival);
+}
 
 /** The unfinished messages that a run has taken, starting at the head of its stream. */
 export function createUpcoming(
@@ -35,12 +58,7 @@ export function createUpcoming(
   const check = isTouched || rewindOf(turn.lease.record()) ? layer.unlessRemoved : undefined;
   // A run keeps the room of a large message, so it takes no parked messages after it.
   const prefetcher = createPrefetcher(layer, turn.isParked && !isLarge(layer, turn.message), check);
-  const identified = (item: Omit<StreamItem, 'arrival'>): StreamItem => ({
-    ...item,
-    arrival: arrivalOf(item.message, item.position),
-    work: validWorkOf(item.message, layer.dedup.rules),
-  });
-  const items = [identified({ ...turn, ...head })];
+  const items = [identified(layer, { ...turn, ...head })];
   const beganMs = layer.clock.monotonicMs();
   let commits = 0;
   let isTurnOver = false;
@@ -51,7 +69,7 @@ export function createUpcoming(
     /** @returns `undefined` if the first message needs no check for a discard */
     checkHead: (): Promise<void> | undefined =>
       check?.(turn.message).then((message) => {
-        items[0] = identified({ ...turn, ...head, message });
+        items[0] = identified(layer, { ...turn, ...head, message });
       }),
     /** See `Group.checkTurn`. */
     checkTurn({ context }: WorkLimit): void {
@@ -84,15 +102,10 @@ export function createUpcoming(
       const position = after(last);
       const accepts = (message: Message) => {
         hasLeftWork = isTurnOver;
-        if (isTurnOver) return false;
-        const [held, arrival] = [turn.lease.record(), arrivalOf(message, position)];
-        // Protection: a run ends when a replay begins.
-        if (interruptsRun(held, message, arrival, layer.directive?.() ?? noDirective)) return false;
-        // Protection: a run continues only with a message that names its predecessor.
-        return continuesRun(held, last.arrival, arrival);
+        return !isTurnOver && mayFollow(layer, turn.lease.record(), last, message);
       };
       const next = await prefetcher.next(position, guard, accepts, mayRead(layer, isInTransaction));
-      if (next) items.push(identified(next));
+      if (next) items.push(identified(layer, next));
       return items[index];
     },
     prefetchAfter(item: StreamItem): void {
