@@ -101,7 +101,7 @@ export const hasUsedAttempts = ({ maxAttempts }: Claim, attempts: number): boole
  * the store's clock
  */
 export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Claim): ClaimDecision {
-  if (!stored) return { kind: 'run', write: running(claim, undefined, 1) };
+  if (!stored) return { kind: 'run', write: firstClaimOf(claim) };
   const current = decodeRecord(stored);
   if ('found' in current) return current;
   const { record } = current;
@@ -130,6 +130,9 @@ export function decideClaim(stored: Stored<DedupRecord> | undefined, claim: Clai
   if (staysGivenUp || isExhausted) return { kind: 'exhausted', record };
   return waitingIn(current) ?? { kind: 'run', write: running(claim, record, record.attempts + 1) };
 }
+
+/** The record that claims a new key. */
+export const firstClaimOf = (claim: Claim): DedupRecord => running(claim, undefined, 1);
 
 /** Decides on a key that a run has claimed, and has neither completed nor released. */
 function decideTakeover(

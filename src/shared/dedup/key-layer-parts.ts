@@ -50,7 +50,7 @@ export type KeyLayerOptions = Withdrawals & {
   readonly strategy?: Strategy | undefined;
   /** Closes the open dead letters of a handled message. It never rejects. */
   readonly closeDeadLetters?: ((message: Message) => Promise<void>) | undefined;
-  /** Set if claims may be deferred. */
+  /** Set if messages may run in units. */
   readonly workerLease?: OwnLease | undefined;
   /**
    * In shadow mode, a copy waits for the run before it, because only a finished run tells a

@@ -17,7 +17,7 @@ import {
   type WorkerLease,
   withWorkerLease,
   workerLeaseMs,
-} from './decide-deferral.ts';
+} from './decide-units.ts';
 
 /** The busy workers of a consumer (**wire**). */
 type WorkersRecord = LeaseFields & { readonly workers?: readonly WorkerLease[] };

@@ -93,4 +93,8 @@ export type Outcome = {
   readonly unreadable?: DeadLetter;
   /** The result of a whole batch, which says nothing about this message. */
   readonly needsSplit?: boolean;
+  /** Another run came before a unit, which says nothing about this message. */
+  readonly isMissed?: boolean;
+  /** The message has left a unit whose batch failed, and may share a call with fewer messages. */
+  readonly maxBatch?: number;
 };

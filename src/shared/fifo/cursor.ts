@@ -380,6 +380,17 @@ export const keptFor = (
   ...withAttemptStarted(cursor, nowMs, key),
 });
 
+/** How a reader sees a free cursor whose row a unit has locked. The unit is probably its last writer's. */
+export const heldByUnit = (cursor: Cursor, leaseMs: number): Cursor => ({
+  ...cursor,
+  runId: `${cursor.opId}.unit`,
+  by: cursor.last + 1,
+  started: cursor.last + 1,
+  leaseMs,
+});
+
+export const isHeldByUnit = ({ runId }: Cursor): boolean => runId.endsWith('.unit');
+
 /** Releases the stream without moving the cursor. */
 export const withLeaseReleased = (cursor: Cursor): Cursor =>
   cursor.runId === '' ? cursor : { ...cursor, runId: '', opId: cursor.runId, by: 0 };

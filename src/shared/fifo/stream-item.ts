@@ -44,6 +44,8 @@ export type StreamItem = Positioned & {
    * Records and returns that outcome.
    */
   unsuccessful?: (() => Promise<Outcome>) | undefined;
+  /** See `KeyJob`. */
+  readonly afterUnit?: Outcome | undefined;
   /** Whether this very message is parked at its position, if that was read ahead. */
   isParkedCopy?: boolean;
 };

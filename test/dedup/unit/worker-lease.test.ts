@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { busyCommits, withWorkerLease } from '../../../src/shared/dedup/decide-deferral.ts';
+import { busyCommits, withWorkerLease } from '../../../src/shared/dedup/decide-units.ts';
 import { createWorkerLease } from '../../../src/shared/dedup/worker-lease.ts';
 import { memoryRecordStore, silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { manualSystem } from '../../support/time/manual-system.ts';

@@ -2,7 +2,7 @@ import { memoized } from '../../core/lazy.ts';
 import { encodeName, hash, type Message } from '../../core/message.ts';
 import { isReadable, refuseUnreadable } from '../../core/records.ts';
 import { streamInId } from '../../core/stream-id.ts';
-import type { Cursor } from '../../fifo/cursor.ts';
+import { type Cursor, isHeldByUnit } from '../../fifo/cursor.ts';
 import {
   type CursorWrite,
   type FifoStore,
@@ -83,7 +83,17 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
   );
   const cursorsUnparking = (unpark: CursorWrite['unpark']) =>
     recordStoreOver(server, cursors, (write) => putCursor({ ...write, unpark }));
-  const records = cursorsUnparking([]);
+  const plain = cursorsUnparking([]);
+  const records: typeof plain = {
+    get: plain.get,
+    // A unit may lock a free cursor after it was read, and its row keeps the expected version.
+    put: (key, record, expected, keepMs) =>
+      plain.put(key, record, expected, keepMs).catch(async (error: unknown) => {
+        const found = sqlStateOf(error) === sqlState.lockNotAvailable && (await plain.get(key));
+        if (!found || !isHeldByUnit(found.record)) throw error;
+        return { conflict: { ...found, version: 'locked' } };
+      }),
+  };
   const hasVersion = (seen: string | undefined) =>
     seen === undefined ? always : sql`t.version::text = ${seen}`;
 
@@ -114,6 +124,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     fields: () => parked.fieldsUpTo(maxBytes),
     tableName: `${parked.tableName} up to ${maxBytes}`,
   }));
+
+  const withoutBodies = { ...parkedUpTo(0), hasMessages: false };
 
   const look = async (source: typeof parked, cursorKey: string, place: StreamPosition) => {
     const id = parkedId(place);
@@ -185,6 +197,10 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       );
     },
 
+    async isParked(place) {
+      const id = parkedId(place);
+      return (await server.read([[withoutBodies, [id]]])).row(withoutBodies, id) !== undefined;
+    },
     look: (cursorKey, place) => look(parked, cursorKey, place),
     lookUpTo: (cursorKey, place, maxBytes) => look(parkedUpTo(maxBytes), cursorKey, place),
     ahead: async (place, limit) => (await ahead(parked, place, limit)).messages,

@@ -33,6 +33,8 @@ export type TableShape<R> = {
   readonly isLocked?: boolean;
   /** For records whose lease a row lock replaces: a condition on `t.record` that a run holds it. */
   readonly isHeld?: string;
+  /** For records that a unit writes without a claim: the claim that its row lock stands for. */
+  readonly lockedAs?: (record: R) => R;
   /** Converts between a record and its stored form, if they differ. */
   readonly codec?: { jsonOf(record: R): string; restored(stored: R): R };
   /**
@@ -77,7 +79,15 @@ export const newVersion = (): Version => randomUUID();
  */
 export function createTable<R>(
   server: Server,
-  { name: tableName, columns = {}, isLocked = false, isHeld, codec, roundsExpiry }: TableShape<R>,
+  {
+    name: tableName,
+    columns = {},
+    isLocked = false,
+    isHeld,
+    lockedAs,
+    codec,
+    roundsExpiry,
+  }: TableShape<R>,
 ) {
   const { clock } = server;
   const name = server.name(tableName);
@@ -153,14 +163,20 @@ export function createTable<R>(
         SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} AND ${durably} ${raw(order)}
         ${raw(conflictClauses[onConflict])} RETURNING t.id`;
 
-  /** `RowLocks`: a locked record counts as just written. Reading `pg_locks` is costly, so it comes last. */
+  /**
+   * `RowLocks`: a locked record counts as just written. The result is null if it needs `lockedAs`.
+   * Reading `pg_locks` is costly, so it comes last. A row that was locked and then written keeps the
+   * id of that transaction as its `xmax`.
+   */
   const writtenAt = (): Sql =>
     isHeld === undefined
       ? raw('t.written_at')
-      : sql`CASE WHEN t.xmax::text = '0' OR NOT (${raw(isHeld)}) THEN t.written_at
-          WHEN t.written_at + substring(t.record FROM '"leaseMs":([0-9]+)')::float8 * interval '0.5 ms' > ${clock.now()} THEN t.written_at
-          WHEN EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.transactionid = t.xmax AND l.mode = 'ExclusiveLock') THEN ${clock.now()}
-          ELSE t.written_at END`;
+      : sql`CASE WHEN t.xmax::text = '0' THEN t.written_at
+          WHEN CASE WHEN ${raw(isHeld)}
+            THEN t.written_at + substring(t.record FROM '"leaseMs":([0-9]+)')::float8 * interval '0.5 ms' > ${clock.now()}
+            ELSE ${raw(lockedAs ? 't.xmax = t.xmin' : 'true')} END THEN t.written_at
+          WHEN NOT EXISTS (SELECT FROM pg_catalog.pg_locks l WHERE l.transactionid = t.xmax AND l.mode = 'ExclusiveLock') THEN t.written_at
+          WHEN ${raw(isHeld)} THEN ${clock.now()} END`;
 
   /** The select list that `found` reads, of the alias `t`. */
   const fields = (withBody = true): Sql =>
@@ -172,8 +188,10 @@ export function createTable<R>(
   /** @throws RECORD_UNREADABLE */
   const found = (row: Row | undefined): Found<R> | undefined => {
     if (!row?.record) return undefined;
-    const preciseMs = { createdAtMs: Number(row.created_ms), writtenAtMs: Number(row.written_ms) };
-    const record = decode<R>(tableName, row);
+    const writtenAtMs = Number(row.written_ms ?? row.now);
+    const preciseMs = { createdAtMs: Number(row.created_ms), writtenAtMs };
+    const stored = decode<R>(tableName, row);
+    const record = lockedAs && row.written_ms === null ? lockedAs(stored) : stored;
     return {
       id: nameIn(row.id),
       record: codec?.restored(record) ?? record,

@@ -8,7 +8,7 @@ import type { DelayRecord } from '../../delay/ledger.ts';
 import type { ReleaseRecord } from '../../delay/release-record.ts';
 import { type DeadLetterRecord, ownerIdOf } from '../../failures/dead-letters/store.ts';
 import type { RetryRecord } from '../../failures/retries/store.ts';
-import type { Cursor } from '../../fifo/cursor.ts';
+import { type Cursor, heldByUnit } from '../../fifo/cursor.ts';
 import type { ConsumerRecord } from '../../fifo/joining/consumers.ts';
 import type { Parked } from '../../fifo/store.ts';
 import type { Counter } from '../../outbox/decide.ts';
@@ -82,7 +82,10 @@ export function createTables(server: Server) {
       {
         blocked_at: ['time', ({ blocked }) => blocked?.sinceMs ?? null],
       },
-      { isHeld: `t.record NOT LIKE '%"runId":""%'` },
+      {
+        isHeld: `t.record NOT LIKE '%"runId":""%'`,
+        lockedAs: (cursor) => heldByUnit(cursor, server.claims.leaseMs()),
+      },
     ),
     parked: table<Parked>('parked', {
       consumer: ['text', ({ consumer }) => consumer],

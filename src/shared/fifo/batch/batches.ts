@@ -2,7 +2,7 @@ import { bisect } from '../../core/bisect.ts';
 import { type LayerParts, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { RunJobs } from '../../dedup/commit.ts';
-import type { KeyJob, Line, Strategy } from '../../dedup/strategy.ts';
+import type { BatchOrderGate, KeyJob, Line, Strategy } from '../../dedup/strategy.ts';
 import { hasSuspect } from '../../execution/admission.ts';
 import { createBusyStreams } from '../../execution/busy-streams.ts';
 import { notStarted, outcomeOf } from '../../execution/decide.ts';
@@ -12,20 +12,23 @@ import { createCollector } from './collector.ts';
 import { batchWaitMs, entriesSharingTransaction, headsOf } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
-/** A message whose key is claimed, and that waits for its outcome. */
+/** A message that is claimed or runs in a unit, and that waits for its outcome. */
 type Entry = {
   readonly job: KeyJob;
   readonly line: Line | undefined;
   readonly isRetry: boolean;
+  readonly maxBatch: number | undefined;
   isAlone: boolean;
   isEnded: boolean;
   /**
    * Known from a transaction that was rolled back. It waits for the earlier messages of its stream.
    */
-  outcome?: Outcome;
+  outcome: Outcome | undefined;
   /** Resolves once it is known whether the message's stream continues. */
   end(outcome: Outcome): Promise<void> | void;
 };
+
+type Gate = Pick<BatchOrderGate, 'line' | 'onJoined'> & Partial<BatchOrderGate>;
 
 export type Batches = ReturnType<typeof createBatches>;
 
@@ -44,6 +47,12 @@ function endInOrder(results: readonly { readonly entry: Entry; readonly outcome:
         : end(outcome);
     }),
   );
+}
+
+/** A unit has one try. Its messages come back with claims, and with what the call has shown. */
+function leaveUnit(entries: readonly Entry[], ofAll: Outcome): void {
+  for (const { job, isAlone, outcome, end } of entries)
+    if (job.unit) void end(outcome ?? (isAlone ? { ...notStarted, maxBatch: 1 } : ofAll));
 }
 
 /**
@@ -77,13 +86,19 @@ export function createBatches(
       );
       return jobs.map(() => outcomeOf(verdictOfError(error)));
     });
+    if (outcomes[0]?.isMissed) {
+      leaveUnit(entries, outcomes[0]);
+      return 'done';
+    }
     // Protection: a batch that fails is split.
     if (outcomes[0]?.needsSplit) {
       executor.report(outcomes[0], 'retry', jobs);
+      leaveUnit(entries, { ...notStarted, maxBatch: Math.ceil(jobs.length / 2) });
       return 'split';
     }
     const results = entries.map((entry, index) => ({
-      ...entry,
+      line: entry.line,
+      isAlone: entry.isAlone,
       entry,
       outcome: outcomes[index] ?? notStarted,
     }));
@@ -96,6 +111,7 @@ export function createBatches(
         entry.isAlone = true;
         if (outcome.kind === 'deferred' || outcome.isInterrupted) entry.outcome = outcome;
       }
+      leaveUnit(entries, { ...notStarted, maxBatch: limits.size });
       return 'done';
     }
     await endInOrder(results);
@@ -124,7 +140,12 @@ export function createBatches(
     await bisect(batch, handle).finally(endRetry);
   });
   const nackAll = (entries: readonly Entry[]) => {
-    for (const entry of entries) void entry.end(notStarted);
+    for (const entry of entries) void entry.end(entry.outcome ?? notStarted);
+  };
+
+  const stop = (line: Line) => {
+    line.isStopped = true;
+    nackAll(collector.withdraw(line));
   };
 
   /** Ends the wait of a delivery that may wait no longer: its batch starts, or the message leaves. */
@@ -132,8 +153,8 @@ export function createBatches(
     const { line } = entry;
     if (collector.isWaiting(entry)) collector.hurry(line ?? entry);
     if (!collector.isWaiting(entry)) return;
-    if (line) line.isStopped = true;
-    nackAll(collector.withdraw(line ?? entry));
+    if (line) stop(line);
+    else nackAll(collector.withdraw(entry));
   };
 
   const strategy: Strategy = {
@@ -141,14 +162,16 @@ export function createBatches(
     rowLocks: inTransaction?.rowLocks,
     onClaim: collector.expect,
     async run(job) {
-      const gate = job.turn?.batch;
+      const { unit, afterUnit } = job;
+      const gate: Gate | undefined = job.turn?.batch ?? unit?.place;
+      const known = afterUnit?.job && afterUnit;
       // Protection: a suspect does not join a batch.
       const isSuspect = hasSuspect(job.holds);
       // Protection: a batch has the messages of a stream in order.
       await gate?.earlier;
       // A suspect is validated in isolation, because its validation may be what crashes.
       const refusal = isSuspect || gate?.line.isStopped ? undefined : await executor.prepare(job);
-      if (gate?.line.isStopped || executor.isStopped()) return notStarted;
+      if (gate?.line.isStopped || executor.isStopped()) return known ?? notStarted;
       if (refusal) return refusal;
       // Only the suspect that has the turn is queued, so that no batch waits behind the others.
       const endTurn = isSuspect ? executor.takeSuspectTurn(job.holds) : undefined;
@@ -159,10 +182,13 @@ export function createBatches(
           job,
           line: gate?.line,
           isRetry,
-          isAlone: isSuspect || isRetry,
+          maxBatch: afterUnit?.maxBatch,
+          isAlone: isSuspect || isRetry || known !== undefined || afterUnit?.maxBatch === 1,
+          outcome: known,
           isEnded: false,
           end(outcome) {
             entry.isEnded = true;
+            if (unit && gate && outcome.kind !== 'done') stop(gate.line);
             cancelLimit?.();
             endTurn?.();
             resolve(outcome);
@@ -174,13 +200,16 @@ export function createBatches(
           maxWaitMs === undefined
             ? undefined
             : system.clock.after(maxWaitMs, () => startOrWithdraw(entry));
-        collector.add(entry, batchWaitMs(job.message, limits.waitMs, system.clock.nowMs()));
+        // A message that comes back from a failed call has already waited.
+        const waitMs = afterUnit?.maxBatch || afterUnit?.isMissed ? 0 : limits.waitMs;
+        collector.add(entry, batchWaitMs(job.message, waitMs, system.clock.nowMs()));
         gate?.onJoined(isSuspect);
       });
     },
   };
   return {
     size: limits.size,
+    waitMs: limits.waitMs,
     busyStreams: createBusyStreams(system.clock, {
       capacity,
       hasWaiters: () => collector.hasWaitingBatch() || executor.pool?.hasWaiters() === true,

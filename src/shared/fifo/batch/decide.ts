@@ -5,6 +5,8 @@ export interface Sortable {
   readonly isAlone: boolean;
   /** The message has failed before, and so is also alone. */
   readonly isRetry?: boolean;
+  /** See `Outcome`. */
+  readonly maxBatch?: number | undefined;
   /** The same object for consecutive messages of one stream. */
   readonly line?: object | undefined;
 }
@@ -31,6 +33,7 @@ export function decideBatch<Entry extends Sortable>(
     if (alone === 0 && batch.length === 0) return entries.slice(0, 1);
     batch.push(...(alone === -1 ? entries : entries.slice(0, alone)));
     isDue ||= isLate || alone !== -1;
+    size = Math.min(size, entries[0]?.maxBatch ?? size);
     // Protection: a batch never exceeds its size.
     if (batch.length >= size) return batch.slice(0, size);
   }

@@ -11,6 +11,7 @@ import { type Group, type GroupEnd, isPlaceholder, mayRun, performGroup } from '
 import { type RunStream, runStream } from '../run/run.ts';
 import type { StreamItem } from '../stream-item.ts';
 import type { Batches } from './batches.ts';
+import { longestBatchMs } from './options.ts';
 
 type LineParts = {
   readonly layer: FifoLayer;
@@ -185,12 +186,6 @@ async function commitLine(
   if (moved && passed.length === count && !stops) return { ...moved.end, passed };
   return { ...(await commitCursor(layer, rest(), { passed: passed.slice(count), stops })), passed };
 }
-
-/**
- * The next messages of a stream wait in memory for a batch that takes up to this long. After that
- * they are parked.
- */
-const longestBatchMs = 60_000;
 
 /**
  * Runs a stream in groups of up to the batch size. A message that has failed or is a suspect is a

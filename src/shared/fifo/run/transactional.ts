@@ -178,6 +178,7 @@ export function createTransactionalFifo<Transaction>(
       const latest = decideClaim(put.current, claim);
       return isDuplicateOrConflict(latest) ? refuse(latest) : undefined;
     };
+    if (turn.afterUnit?.job) return turn.afterUnit;
     const [outcome = notStarted] = await layer.dedup.executor
       .run([stepRun.job], permit, step.transaction)
       .finally(parts.watch?.(stepRun.job));
@@ -267,6 +268,7 @@ export function createTransactionalFifo<Transaction>(
     if (kind !== 'committed') return undefined;
     for (const { outcome } of performed)
       if (outcome?.kind === 'done') executor.report(outcome, 'ack');
+    layer.units?.countCommit();
     return pending[0]?.end;
   };
 
@@ -301,7 +303,8 @@ export function createTransactionalFifo<Transaction>(
     if (head?.unsuccessful || !mayRun(layer, group)) return withoutTransaction(head?.unsuccessful);
     if (layer.locksRows) await group.readAhead();
     const permit = await layer.dedup.executor.acquire([group.hold]);
-    if ('kind' in permit) return withoutTransaction(async () => permit);
+    if ('kind' in permit)
+      return withoutTransaction(async () => (head?.afterUnit?.job ? head.afterUnit : permit));
     const driver = {
       executor: layer.dedup.executor,
       clock: system.clock,

@@ -12,7 +12,7 @@ import { interruptsRun } from '../replay/decide-replay.ts';
 import { rewindOf } from '../replay/rewind.ts';
 import type { StreamPosition } from '../store.ts';
 import type { StreamItem, WorkLimit } from '../stream-item.ts';
-import type { Turn } from './claim.ts';
+import { fitsUnit, type Turn, takesBacklogInUnits } from './claim.ts';
 import { mayHaveCopy, mayRead } from './commit.ts';
 import { createPrefetcher } from './prefetch.ts';
 
@@ -58,12 +58,17 @@ export function createUpcoming(
   const check = isTouched || rewindOf(turn.lease.record()) ? layer.unlessRemoved : undefined;
   // A run keeps the room of a large message, so it takes no parked messages after it.
   const prefetcher = createPrefetcher(layer, turn.isParked && !isLarge(layer, turn.message), check);
-  const items = [identified(layer, { ...turn, ...head })];
+  const items = [identified(layer, { ...turn, ...head }), ...(turn.followers ?? [])];
   const beganMs = layer.clock.monotonicMs();
   let commits = 0;
   let isTurnOver = false;
   let isSurplus = false;
   let hasLeftWork = false;
+  const returnsToUnits = () => {
+    const last = layer.units && takesBacklogInUnits(layer) ? items.at(-1) : undefined;
+    const message = last && layer.deliveries.messageOf(after(last));
+    return message !== undefined && !!last && fitsUnit(layer, { position: after(last), message });
+  };
   return {
     items,
     /** @returns `undefined` if the first message needs no check for a discard */
@@ -84,7 +89,7 @@ export function createUpcoming(
       isSurplus = isCrowded && !items.at(-1)?.delivery;
       // Protection: a busy stream gives up its slot to other work.
       const isWanted = context.slotSharing?.isWanted() || turn.ticket?.isWanted();
-      isTurnOver = hasHadTurn && (Boolean(isWanted) || isSurplus);
+      isTurnOver = (hasHadTurn && (Boolean(isWanted) || isSurplus)) || returnsToUnits();
     },
     /** A group that has begun may fill up. */
     beginGroup(): void {

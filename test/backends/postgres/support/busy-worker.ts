@@ -1,7 +1,7 @@
 import pg from 'pg';
 import { onTestFinished } from 'vitest';
 import { system, untilClose } from '../../../../src/shared/core/time.ts';
-import { renewEveryMs } from '../../../../src/shared/dedup/decide-deferral.ts';
+import { renewEveryMs } from '../../../../src/shared/dedup/decide-units.ts';
 import { statementIn } from '../../../support/databases/pg-calls.ts';
 import { overrideSystemClock } from '../../../support/time/patient-system.ts';
 

@@ -1,14 +1,13 @@
 import type { DeliveryContext } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import { firstRev } from '../core/records.ts';
-import type { Claim } from './decide.ts';
+import type { Claim, DedupRecord } from './decide.ts';
 
 // A transaction locks its key, so its claim only counts crashes. A busy worker therefore holds one
-// lease for all its new messages, and defers their claims: it writes a claim only if the message
-// must wait or does not succeed. If that lease expires, every earlier message may have caused the
-// crash, and is claimed first (protocol 9.5).
+// lease for all its new messages, and runs them in units, without claims. If that lease expires, every
+// earlier message may have caused the crash, and is claimed first (protocol 9.5).
 
-/** A worker that defers claims, and the end of its lease by the store's clock (**wire**). */
+/** A worker that runs units, and the end of its lease by the store's clock (**wire**). */
 export type WorkerLease = { readonly id: string; readonly untilMs: number };
 
 export const renewEveryMs = 1_000;
@@ -43,26 +42,38 @@ const clockSkewMs = 60_000;
 export const mayHaveCrashed = ({ publishTimeMs = 0 }: Message, crashedAtMs: number): boolean =>
   publishTimeMs <= crashedAtMs + clockSkewMs;
 
-/** Whether a delivery's first crash may go uncounted. */
-export function isDeferrable(
-  { maxAttempts, effects, execution }: Claim,
+/** A stored retry, a dead letter and a parked message already have a record. */
+export const isFirstPull = (
   { deliveryAttempt = 1 }: Message,
-  { deliverySource }: DeliveryContext,
-): boolean {
-  // A stored retry or dead letter already has a record.
-  if ((deliverySource !== 'pull' && deliverySource !== 'stream') || deliveryAttempt > 1)
-    return false;
-  return maxAttempts !== 1 && effects === 'internal' && execution?.phase !== 'waiting';
-}
+  { deliverySource, checkOnly }: Partial<DeliveryContext> = { deliverySource: 'pull' },
+): boolean => deliveryAttempt === 1 && deliverySource === 'pull' && !checkOnly;
+
+/** Whether a run's first crash may go uncounted. */
+export const mayGoUncounted = ({ maxAttempts, execution }: Claim): boolean =>
+  maxAttempts !== 1 && execution?.phase !== 'waiting';
+
+/** The revision tells a commit from the claim that replaces it after a failure. */
+export const doneInUnit = (claim: DedupRecord): DedupRecord => ({
+  ...claim,
+  rev: claim.rev + 1,
+  state: 'done',
+});
 
 /** Longer than a claim takes from its reading of the clock to its write. */
 const fenceMarginMs = 3_600_000;
 
 /**
- * The fence of a deferred run, once its transaction has locked the key. A crash leaves no record of
- * that fence, and the next run may have read the clock for its claim before this run began. So the
- * fence lags behind the clock, but by less than the age of an expired record of the same key.
+ * The fence of a unit, once its transaction has locked the key. A crash leaves no record of that
+ * fence, and the next run may have read the clock for its claim before the unit began. So the fence
+ * lags behind the clock, but by less than the age of an expired record of the same key.
  * @param claimed the revision of the run's own claim, which a later claim exceeds
+ * @param cursorRev in a stream, the revision that the cursor had before the unit. It lies between the
+ * fences of earlier messages and that of the next claim
  */
-export const deferredFenceOf = (claimed: number, { ttlMs }: Claim, nowMs: number): number =>
-  Math.min(claimed, firstRev(nowMs - Math.min(fenceMarginMs, ttlMs / 2)));
+export const unitFenceOf = (
+  claimed: number,
+  { ttlMs }: Claim,
+  nowMs: number,
+  cursorRev = 0,
+): number =>
+  Math.max(cursorRev, Math.min(claimed, firstRev(nowMs - Math.min(fenceMarginMs, ttlMs / 2))));
