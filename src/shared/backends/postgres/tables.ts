@@ -15,6 +15,7 @@ import type { Counter } from '../../outbox/decide.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import type { ServiceRecord } from '../store/services.ts';
 import { jsonOf, restored } from './finished-records.ts';
+import { packedJsonOf, unpacked } from './packed-cursors.ts';
 import type { Server } from './server.ts';
 import { createTable, type TableShape } from './table.ts';
 
@@ -84,6 +85,7 @@ export function createTables(server: Server) {
       },
       {
         isHeld: `t.record NOT LIKE '%"runId":""%'`,
+        codec: { jsonOf: packedJsonOf, restored: unpacked },
         lockedAs: (cursor) => heldByUnit(cursor, server.claims.leaseMs()),
       },
     ),

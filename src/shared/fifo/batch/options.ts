@@ -34,16 +34,19 @@ export type BatchLimits = {
 };
 
 /**
- * @param concurrency by default two calls, or as many as hold the messages that the transport
- * handles at once without batches
+ * @param concurrency by default two calls, or four if there are as many connections, or as many as hold
+ * the messages that the transport handles at once without batches
+ * @param connections how many transactions of handlers a pool allows
  * @param transport the default and the maximum of the transport's own concurrency
  */
 export function batchLimitsOf(
   { size = 100, waitMs = 1_000 }: BatchOptions,
   concurrency: number | undefined,
   transport: { readonly default: number; readonly max: number },
+  connections = 0,
 ): BatchLimits {
-  const calls = concurrency ?? Math.max(Math.ceil(transport.default / size), 2);
+  const calls =
+    concurrency ?? Math.max(Math.ceil(transport.default / size), 2, Math.min(connections, 4));
   const deliveries = Math.min((calls + 1) * size, transport.max);
   return { size, waitMs, concurrency: calls, deliveries, retryDeliveries: deliveries - size };
 }
