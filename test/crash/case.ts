@@ -124,7 +124,7 @@ export type Scenario = {
  * The name of the fault injection point just before COMMIT, in a handler that the test has paused
  * while its key is recorded only in its open transaction.
  */
-export const heldStep = 'end of a held deferred run';
+export const heldStep = 'end of a held unit';
 
 /**
  * Faults of one Postgres connection. `before`: the statement never arrives. `after`: the statement

@@ -349,16 +349,16 @@ function* errorFindings({ journal }: History) {
  * Checks that each fault of a high-load scenario has aborted the transaction that its worker was
  * holding open. If the fault only loses the response, that transaction must commit instead.
  */
-function* deferralFindings({ scenario, journal, rows }: History) {
+function* unitFindings({ scenario, journal, rows }: History) {
   if (!scenario.isBusy) return;
   const faults = entriesOf(journal, 'fault').filter(({ step }) => step === heldStep);
-  if (faults.length === 0) yield finding('not cut short', 'no fault has hit a deferred run');
+  if (faults.length === 0) yield finding('not cut short', 'no fault has hit a unit');
   for (const fault of faults) {
     const { kind, worker } = fault;
     const before = journal.slice(0, journal.indexOf(fault));
     const held = entriesOf(before, 'held').findLast((entry) => entry.worker === worker);
     const hasCommitted = held && rows.markers.includes(held.call);
-    if (!held) yield finding('not cut short', `${worker} held no deferred run at "${kind}"`);
+    if (!held) yield finding('not cut short', `${worker} held no unit at "${kind}"`);
     else if (hasCommitted !== kind.endsWith('after'))
       yield finding(
         'not cut short',
@@ -373,7 +373,7 @@ export const check = (history: History): Finding[] => [
   ...refusalFindings(history),
   ...releaseFindings(history),
   ...errorFindings(history),
-  ...deferralFindings(history),
+  ...unitFindings(history),
   ...history.scenario.subscriptions.flatMap((subscription) =>
     [...subscriptionFindings(subscription, history)].map(({ kind, text }) =>
       finding(kind, `${subscription.name}: ${text}`),

@@ -4,6 +4,8 @@ export type CrashFigures = {
   readonly faults: Readonly<Record<string, number>>;
   /** The number of handled messages or confirmed operations that were checked. */
   readonly effects: number;
+  /** On Postgres, the messages of handler calls in units, and how many of those have committed. */
+  readonly inUnits?: { readonly messages: number; readonly committed: number };
   /** The number of violated guarantees. Every violation other than a repeat counts as a loss. */
   readonly lost: number;
   /** Repeats that the guarantees do not allow. */

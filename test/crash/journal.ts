@@ -50,10 +50,9 @@ export type Entry =
       readonly worker: string;
       readonly beganAtMs: number;
     }
-  /**
-   * This handler call is paused until the test releases it. Its key is recorded only in its open
-   * transaction.
-   */
+  /** This many messages of a handler call run in a unit. */
+  | { readonly is: 'unit'; readonly call: string; readonly messages: number }
+  /** This handler call runs in a unit, and is paused until the test releases it. */
   | { readonly is: 'held'; readonly worker: string; readonly call: string }
   | { readonly is: 'step'; readonly worker: string; readonly step: string }
   /** A worker has reached the point at which a fault is injected. */

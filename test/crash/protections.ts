@@ -1,5 +1,5 @@
 import { force, rewrite, setValue } from '../../tools/simulate/planting/mutations.ts';
-import type { Protection } from '../../tools/simulate/planting/protection.ts';
+import type { Protection, Site } from '../../tools/simulate/planting/protection.ts';
 import type { Control } from './controls.ts';
 
 /**
@@ -7,6 +7,12 @@ import type { Control } from './controls.ts';
  * as the simulator's bugs.
  */
 export type PostgresProtection = Omit<Protection, 'scenario'> & Control;
+
+/** Runs every new message in a unit, also on an idle worker and after a crash. */
+export const alwaysInUnits: Site = {
+  name: 'a unit needs the lease of a busy worker',
+  bug: setValue('true'),
+};
 
 export const postgresProtections: readonly PostgresProtection[] = [
   {
@@ -50,6 +56,20 @@ export const postgresProtections: readonly PostgresProtection[] = [
     name: 'messages that were numbered from a wrong guess are numbered again',
     bug: force(true),
     revealedBy: 'outbox',
+    breaks: 'lost',
+  },
+  {
+    name: 'a unit runs only if it has written all its rows',
+    bug: setValue('always'),
+    also: alwaysInUnits,
+    revealedBy: 'transactional batch',
+    breaks: 'repeated',
+  },
+  {
+    name: 'a unit that fails commits none of its final records',
+    bug: setValue('[]'),
+    also: alwaysInUnits,
+    revealedBy: 'failure at the head',
     breaks: 'lost',
   },
 ];

@@ -59,6 +59,11 @@ const dedup = define({
   },
   transaction: { handler: { transaction }, calls: [publish(single)] },
   retry: { handler: { retry: true }, calls: [publish({ ...single, failures })] },
+  'transactional retry': {
+    stores: ['postgres'],
+    handler: { transaction, retry: true },
+    calls: [publish({ ...single, failures })],
+  },
   'dead letter': {
     handler: { transaction },
     calls: [publish({ ...single, fate: 'retried' }), call('retry dead letters', [single])],
@@ -116,6 +121,16 @@ const fifo = define({
   'transactional batch': {
     handler: { batch: true, transaction },
     calls: [publish(single, first, second)],
+  },
+  'failing batch': {
+    stores: ['postgres'],
+    handler: { batch: true, transaction, retry: true },
+    calls: [publish({ ...single, failures: ['error'] }, first, { ...second, failures }, third)],
+  },
+  'failure at the head': {
+    stores: ['postgres'],
+    handler: { transaction, retry: true },
+    calls: [publish({ ...first, failures }), call('publish', [second], { waitMs: 15_000 })],
   },
   group: { handler: { commitEvery: 5 }, calls: [group] },
   'transactional group': { handler: { commitEvery: 5, transaction }, calls: [group] },

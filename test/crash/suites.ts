@@ -11,7 +11,7 @@ import { openWorld, type World } from './driver/world.ts';
 import type { CrashTest } from './figures.ts';
 import { entriesOf } from './journal.ts';
 import { sample, withEveryFault } from './matrix.ts';
-import { postgresProtections } from './protections.ts';
+import { alwaysInUnits, postgresProtections } from './protections.ts';
 import { scenarioOf, scenarios, scenariosByFeature } from './scenarios.ts';
 import { type ControlReport, summarize } from './summary.ts';
 
@@ -31,6 +31,7 @@ function optionsOf(args: readonly string[]) {
       sample: { type: 'string' },
       laps: { type: 'string', default: '1' },
       busy: { type: 'boolean', default: false },
+      units: { type: 'boolean', default: false },
       compact: { type: 'boolean', default: false },
       planted: { type: 'boolean', default: false },
       keep: { type: 'boolean', default: false },
@@ -58,6 +59,7 @@ const matrix =
     const faultless = await runner.run(
       included
         .filter((scenario) => options.scenarios.includes(scenario))
+        .filter(({ subscriptions }) => !options.units || subscriptions[0]?.transaction)
         .flatMap((scenario) => scenario.stores.map((store) => ({ scenario, store })))
         .filter(({ store }) => stores.includes(store)),
     );
@@ -121,7 +123,11 @@ const crashTestOf =
     console.log(`seed ${options.seed}`);
     await using stack = new AsyncDisposableStack();
     const world = await openWorld(stack, options.seed, options.keep);
-    if (!options.planted) return summarize(await suite(world, options), []);
+    if (!options.planted) {
+      const sources = options.units ? plant(alwaysInUnits, readMarkedSources()) : undefined;
+      const startWorker = () => world.startWorker(sources);
+      return summarize(await suite({ ...world, startWorker }, options), []);
+    }
     const { correct, defective } = await runControls(world);
     return summarize(correct, defective);
   };

@@ -37,12 +37,20 @@ export function summarize(
   const findings = reports.flatMap((report) => report.findings);
   const repeats = findings.filter(({ kind }) => kind === 'repeated').length;
   const byKind = Map.groupBy(faults, ({ kind }) => kind);
+  const units = reports.flatMap(({ history: { journal, rows } }) =>
+    entriesOf(journal, 'unit').map((one) => ({ ...one, isDone: rows.markers.includes(one.call) })),
+  );
+  const messagesOf = (calls: typeof units) => calls.reduce((sum, one) => sum + one.messages, 0);
   const figures = {
     cases: reports.length,
     faults: Object.fromEntries([...byKind].map(([kind, { length }]) => [kind, length])),
     effects: reports.flatMap(({ history }) =>
       history.scenario.subscriptions.flatMap((subscription) => effectsIn(history, subscription)),
     ).length,
+    inUnits: {
+      messages: messagesOf(units),
+      committed: messagesOf(units.filter(({ isDone }) => isDone)),
+    },
     lost: findings.length - repeats,
     undocumentedRepeats: repeats,
     controlsCaught: controls.filter(printControl).length,

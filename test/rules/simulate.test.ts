@@ -32,7 +32,7 @@ const namesOf = (items: readonly { name: string }[]) => items.map(({ name }) => 
 
 test('the protection markers in src/ and the planted bugs correspond one to one', () => {
   const marked = namesOf(nonEmpty(markersIn(sources)));
-  expect(marked).toEqual(namesOf(plantedBugs.flatMap(sitesOf)));
+  expect(marked).toEqual(namesOf([...new Set(plantedBugs.flatMap(sitesOf))]));
   expect(marked).toEqual([...new Set(marked)]);
 });
 

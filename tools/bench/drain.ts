@@ -25,7 +25,7 @@ type Plan = Required<Part> & {
   readonly profile: boolean;
 };
 
-const messagesPerStream = 6;
+const shortStream = 6;
 /** With fewer messages, the figures would include the work of V8's compiler. */
 const warmUpPerWorker = 20_000;
 
@@ -51,7 +51,7 @@ function plansOf(args: readonly string[]): { plans: Plan[]; chart: string | unde
   const allSides = new Set(chosen.flatMap(([, { rows }]) => rows.map(({ name }) => name)));
   const sides = matching('side', [...allSides], values.side);
   const plans = chosen.map(([name, part]) => {
-    const workers = part.workers ?? 1;
+    const { workers = 1, messagesPerStream = shortStream } = part;
     const warmUp = workers * (given('warm-up', 1) ?? warmUpPerWorker);
     const messages = warmUp + (given('messages', 1) ?? part.messages);
     return {
@@ -59,6 +59,7 @@ function plansOf(args: readonly string[]): { plans: Plan[]; chart: string | unde
       part: name,
       rows: part.rows.filter((row) => sides.includes(row.name)),
       messages,
+      messagesPerStream,
       streams: given('streams', 1) ?? Math.ceil(messages / messagesPerStream),
       latencyMs: given('latency-ms', 0) ?? part.latencyMs ?? 0,
       workers,
@@ -100,8 +101,9 @@ async function measure(plan: Plan, emulator: Addresses): Promise<Measured[]> {
   }
 }
 
-const columnOf = ({ latencyMs, workers }: Plan) =>
+const columnOf = ({ latencyMs, workers, messagesPerStream }: Plan) =>
   (workers > 1 ? `${workers} workers` : '1 worker') +
+  (messagesPerStream > shortStream ? `, streams of ${messagesPerStream}` : '') +
   (latencyMs > 0 ? `, ${latencyMs} ms of latency` : '');
 
 /**

@@ -102,11 +102,14 @@ export function createWorkerLease(parts: WorkerLeaseParts) {
 
   return {
     /** Whether the lease can stand in for the claim of a message. */
-    covers: (message: Message): boolean =>
-      held !== undefined &&
-      !isClosed &&
-      clock.monotonicMs() < held.untilMs &&
-      !mayHaveCrashed(message, held.crashedAtMs),
+    covers(message: Message): boolean {
+      // Protection: a unit needs the lease of a busy worker.
+      const isHeld =
+        held !== undefined &&
+        clock.monotonicMs() < held.untilMs &&
+        !mayHaveCrashed(message, held.crashedAtMs);
+      return isHeld && !isClosed;
+    },
     beginRun(): void {
       runs += 1;
     },

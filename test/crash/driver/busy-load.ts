@@ -14,13 +14,13 @@ import type { World } from './world.ts';
 const mostBursts = 20;
 /**
  * How long to wait after a crash. For messages of the next minute, the toolkit goes back to
- * recording keys before the handler's transaction (protocol section 9.5).
+ * claims instead of units (protocol section 9.5).
  */
 const calmMs = leaseMs + 10_000;
 
 /**
- * Injects each fault into a handler whose key is recorded only in its open transaction, which the
- * toolkit does above a certain commit rate. The clock stands still until a worker has paused such a
+ * Injects each fault into a handler that runs in a unit, as handlers do
+ * above a certain commit rate. The clock stands still until a worker has paused such a
  * handler, so the workers reach that rate on any machine.
  */
 export function runBusyLoad(world: World, seed: number, laps: number): Promise<Report> {
@@ -53,7 +53,7 @@ export function runBusyLoad(world: World, seed: number, laps: number): Promise<R
   }
 
   /**
-   * Publishes bursts until a worker pauses a handler whose key is recorded only in its transaction.
+   * Publishes bursts until a worker pauses a handler that runs in a unit.
    * @returns that worker
    */
   async function feedUntilHeld(fleet: Fleet, topic: string): Promise<Worker> {
@@ -75,7 +75,7 @@ export function runBusyLoad(world: World, seed: number, laps: number): Promise<R
       const found = holder();
       if (found) return found;
     }
-    throw new Error(`no claim was deferred for ${mostBursts * burstSize} messages in ${topic}`);
+    throw new Error(`no unit ran for ${mostBursts * burstSize} messages in ${topic}`);
   }
 
   return runFleet(world, scenario, async (fleet) => {

@@ -6,6 +6,8 @@ import { postgres } from '../../../src/entry/postgres.ts';
 import { closeFirestore } from '../../../src/shared/backends/firestore/open.ts';
 import { firestoreSettings } from '../../../src/shared/backends/firestore/settings.ts';
 import { forEmulator } from '../../../src/shared/backends/google/grpc.ts';
+import type { Delivered } from '../../../src/entry/index.ts';
+import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
 import type { Cut, Deployment } from '../case.ts';
 import type { Journal } from '../journal.ts';
@@ -26,10 +28,10 @@ export type ApplicationDatabase<T = unknown> = {
   increment?(transaction: T, name: string, work: () => Promise<void>): Promise<void>;
   runFailingStatement?(transaction: T): Promise<unknown>;
   /**
-   * Whether the key was recorded inside the handler's transaction instead of before it. Only in
-   * that case does the handler see its own key as done (protocol section 9.5).
+   * How many of a handler's messages run in a unit. Only then does the handler see its own key or
+   * sequence number as done (protocol section 9.5).
    */
-  isDeferred?(transaction: T, consumer: string, key: string): Promise<boolean>;
+  countInUnit?(transaction: T, consumer: string, messages: readonly Delivered[]): Promise<number>;
   /** Cuts the connection of a transaction at its next statement. */
   cut?(transaction: T, how: Cut): void;
   redirect?(port: number): void;
@@ -125,9 +127,16 @@ async function openPostgres(parts: Parts): Promise<ApplicationDatabase<pg.PoolCl
       await client.query(`UPDATE totals SET total = $3 ${where}`, [id, name, rows[0].total + 1]);
     },
     runFailingStatement: (client) => client.query('SELECT 1 / 0'),
-    async isDeferred(client, consumer, key) {
-      const text = `SELECT FROM ${id}.dedup WHERE id = $1 AND record::json ->> 'state' = 'done'`;
-      return (await client.query(text, [dedupIdOf({ consumer, key })])).rowCount === 1;
+    async countInUnit(client, consumer, messages) {
+      const text = `SELECT FROM unnest($1::text[], $2::text[], $3::int[]) AS m (key, stream, seq)
+        WHERE EXISTS (SELECT FROM ${id}.dedup WHERE id = m.key AND record::json ->> 'state' = 'done')
+        OR EXISTS (SELECT FROM ${id}.cursors WHERE id = m.stream AND (record::json ->> 'last')::int >= m.seq)`;
+      const { rows } = await client.query(text, [
+        messages.map(({ key }) => dedupIdOf({ consumer, key })),
+        messages.map(({ stream }) => stream && cursorKeyOf(consumer, stream)),
+        messages.map(({ sequence }) => sequence),
+      ]);
+      return rows.length;
     },
     cut: (client, how) => proxy.arm(client.connection.stream as Socket, how),
     redirect: proxy.redirect,

@@ -79,6 +79,8 @@ function handlerOf(application: Application, subscription: Subscription) {
     if (mistake === 'an effect outside the transaction')
       await database.transaction((other) => database.mark(other, call));
     else await database.mark(transaction, call);
+    const inUnit = await database.countInUnit?.(transaction, name, messages);
+    if (inUnit) journal.write({ is: 'unit', call, messages: inUnit });
     // The body differs in each call. If a rolled-back call did send its message, the same key would
     // arrive with different content, and be reported as a conflict.
     for (const { id, stream } of subscription.sends ? bodies : [])
@@ -90,8 +92,8 @@ function handlerOf(application: Application, subscription: Subscription) {
     await (subscription.serializable ? database.increment?.(transaction, name, work) : work());
     // Only a call that will succeed may be paused for a fault. A planned failure would hide what
     // the fault has done.
-    if (bodies.every(({ failures, fate }) => !failures && !fate))
-      await hold.pass({ transaction, call, consumer: name, key: (messages[0] as Delivered).key });
+    if (inUnit && bodies.every(({ failures, fate }) => !failures && !fate))
+      await hold.pass({ transaction, call });
     return failAsPlanned(application, subscription, bodies, transaction);
   };
 }

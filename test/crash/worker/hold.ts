@@ -10,17 +10,9 @@ type Parts = {
   readonly worker: string;
 };
 
-type Run = {
-  readonly transaction: unknown;
-  readonly call: string;
-  readonly consumer: string;
-  readonly key: string;
-};
+type Run = { readonly transaction: unknown; readonly call: string };
 
-/**
- * Keeps one handler's transaction open, so that the test can inject a fault into it. Only a handler
- * whose key is recorded inside its transaction, instead of before it, is chosen.
- */
+/** Keeps the transaction of one unit open, so that the test can inject a fault into it. */
 export type Hold = {
   begin(): void;
   /**
@@ -28,7 +20,7 @@ export type Hold = {
    * pause.
    */
   release(): void;
-  /** A handler calls this just before it returns successfully. The call may pause the handler. */
+  /** A handler in a unit calls this just before it succeeds. The call may pause the handler. */
   pass(run: Run): Promise<void>;
 };
 
@@ -43,10 +35,8 @@ export function createHold({ database, journal, steps, worker }: Parts): Hold {
       isWanted = false;
       release();
     },
-    async pass({ transaction, call, consumer, key }) {
-      const isDeferred = isWanted && (await database.isDeferred?.(transaction, consumer, key));
-      // Checks `isWanted` again, because another handler may have been paused during the query.
-      if (!isDeferred || !isWanted) return;
+    async pass({ transaction, call }) {
+      if (!isWanted) return;
       isWanted = false;
       journal.write({ is: 'held', worker, call });
       await new Promise<void>((resolve) => (release = resolve));

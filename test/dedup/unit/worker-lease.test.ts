@@ -33,7 +33,7 @@ function fleet() {
   };
 }
 
-test('only a busy worker defers claims', async () => {
+test('only a busy worker uses units', async () => {
   const { start, publish } = fleet();
   const worker = start();
   const covered = [];

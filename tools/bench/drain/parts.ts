@@ -25,6 +25,7 @@ export type Part = {
   readonly rows: readonly Row[];
   /** How many messages are timed by default, after the warm-up. */
   readonly messages: number;
+  readonly messagesPerStream?: number;
   readonly latencyMs?: number;
   readonly workers?: number;
 };
@@ -99,6 +100,13 @@ const guaranteeRows = steps.map((step) =>
 
 export const parts: Readonly<Record<string, Part>> = {
   postgres: { title: 'Postgres', server: 'postgres', rows: postgresRows, messages: 12_000 },
+  postgresLongStreams: {
+    title: 'Postgres',
+    server: 'postgres',
+    rows: onPostgres('ordered', 'orderedBatch'),
+    messages: 12_000,
+    messagesPerStream: 200,
+  },
   postgres10ms: {
     title: 'Postgres',
     server: 'postgres',

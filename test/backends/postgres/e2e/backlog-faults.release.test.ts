@@ -1,6 +1,6 @@
 /** @module-tag git-history */
 /**
- * Injects faults into workers under high load. Such workers "defer their claims": they record a
+ * Injects faults into workers under high load. Such workers use units: they record a
  * message's key inside the handler's transaction, instead of in a separate write before it.
  *
  * Real: Postgres and the worker processes, also those of the previous release. Emulated: Pub/Sub.
@@ -24,7 +24,7 @@ function feedUntilSaid(service: Service, { reports }: Worker, said: 'holding' | 
   const hasSaid = (mode: Mode) =>
     reports.slice(before).some((report) => report.said === said && report.mode === mode);
   return Promise.all(
-    modes.map((mode) => service.feedUntil(mode, `a deferred run is ${said}`, () => hasSaid(mode))),
+    modes.map((mode) => service.feedUntil(mode, `a unit is ${said}`, () => hasSaid(mode))),
   );
 }
 
@@ -32,7 +32,7 @@ function feedUntilSaid(service: Service, { reports }: Worker, said: 'holding' | 
  * Makes the worker keep one handler's transaction open for each subscription, and waits until it
  * does. Each of these transactions holds the uncommitted dedup record of its message.
  */
-function holdDeferredRuns(service: Service, worker: Worker) {
+function holdUnits(service: Service, worker: Worker) {
   worker.tell('hold');
   return feedUntilSaid(service, worker, 'holding');
 }
@@ -53,7 +53,7 @@ const conflictsOf = (orders: readonly Order[]) =>
     .sort()
     .map((key) => ({ key, reason: 'conflict' }));
 
-describe('a worker that defers claims', { timeout: 600_000 }, () => {
+describe('a worker that uses units', { timeout: 600_000 }, () => {
   test('beside the previous release, books each message once and in order through lost connections, a freeze and a kill', async () => {
     const service = await startService((order, n) => {
       const message = n % 97 === 50 ? { ...order, text: failsOnce } : order;
@@ -64,14 +64,14 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
     const [worker, old] = await Promise.all([start('current'), start(previousRelease)]);
     await feedUntilSaid(service, worker, 'failing');
 
-    await holdDeferredRuns(service, worker);
+    await holdUnits(service, worker);
     await rows(
       'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1',
       worker.name,
     );
     worker.tell('release');
 
-    await holdDeferredRuns(service, worker);
+    await holdUnits(service, worker);
     worker.signal('SIGSTOP');
     const oldWaits = `SELECT FROM pg_stat_activity waiter, pg_stat_activity holder
       WHERE waiter.application_name = $1 AND waiter.query LIKE '%INSERT INTO%.dedup %'
@@ -95,7 +95,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
     worker.signal('SIGCONT');
     worker.tell('release');
 
-    await holdDeferredRuns(service, worker);
+    await holdUnits(service, worker);
     const successor = await start('current');
     await redeliver();
     await worker.kill();
@@ -125,7 +125,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       let worker = await service.start('current', plan);
       const crash = () => worker.reports.find((report) => report.said === 'crashing');
       worker.tell('poison');
-      await service.feedUntil(mode, 'a deferred run crashes', () => crash() !== undefined);
+      await service.feedUntil(mode, 'a unit crashes', () => crash() !== undefined);
       const poison = crash()?.key;
       const isGivenUp = async () => (await service.deadLetters()).some(({ key }) => key === poison);
       const crashes = [];
@@ -159,7 +159,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
   test('leaves shortened records, in which the previous release recognises duplicates and conflicts', async () => {
     const service = await startService();
     const worker = await service.start('current');
-    await holdDeferredRuns(service, worker);
+    await holdUnits(service, worker);
     worker.tell('release');
     await expectDrained(service);
     await worker.stop();
@@ -192,7 +192,7 @@ describe('a worker that defers claims', { timeout: 600_000 }, () => {
       return [order, { ...order, text: 'another order' }];
     });
     const worker = await service.start('current');
-    await holdDeferredRuns(service, worker);
+    await holdUnits(service, worker);
     worker.tell('release');
     await service.publishWave('batch');
     await expectDrained(service);

@@ -85,10 +85,12 @@ describe.each([
       timeouts.add((await transaction.query('show lock_timeout')).rows[0].lock_timeout),
     );
     await publish('a', 'b').then(() => ptk.settled());
-    await publish('a', 'c');
+    await publish('a', 'c').then(() => ptk.settled());
+    // The first duplicate sends its batch to the claims. After that, keys are read first.
+    await publish('a', 'd');
     await ptk.publish('orders', { key: 'b', text: 'other' }).then(() => ptk.settled());
-    expect(claimed).toMatchObject({ a: [false], b: [false], c: [false] });
-    expect([await counts(), [...timeouts]]).toEqual([{ a: 1, b: 1, c: 1 }, ['70s']]);
+    expect(claimed).toMatchObject({ a: [false], b: [false], d: [false] });
+    expect([await counts(), [...timeouts]]).toEqual([{ a: 1, b: 1, c: 1, d: 1 }, ['70s']]);
     expect(await Readable.from(ptk.deadLetters.list()).toArray()).toMatchObject([
       { key: 'b', reason: 'conflict' },
     ]);
@@ -197,7 +199,7 @@ test('a handler that has read its fence gets claims again', async () => {
   expect(claimed).toMatchObject({ a: [false], b: [true] });
 });
 
-test('the fence of a deferred run follows the clock of the database, not that of its worker', async () => {
+test('the fence of a unit follows the clock of the database, not that of its worker', async () => {
   const { now } = Date;
   vi.useFakeTimers({ toFake: ['Date'], now: now() + 600_000, shouldAdvanceTime: true });
   onTestFinished(() => void vi.useRealTimers());
@@ -208,7 +210,7 @@ test('the fence of a deferred run follows the clock of the database, not that of
   expect(fences[0]).toBeLessThan((now() + 60_000) * 1_000);
 });
 
-test('the fence of a deferred run is below that of a claim whose worker read the clock earlier', async () => {
+test('the fence of a unit is below that of a claim whose worker read the clock earlier', async () => {
   const fences: number[] = [];
   const { ptk, publish, claimed } = await busyWorker({}, ({ fence = 0 }) => fences.push(fence));
   const earlierClaim = firstRev(Date.now() - 600_000);
@@ -217,7 +219,7 @@ test('the fence of a deferred run is below that of a claim whose worker read the
   expect(fences[0]).toBeLessThan(earlierClaim);
 });
 
-test('the fence grows from a deferred run that fails to its retry', async () => {
+test('the fence grows from a unit that fails to its retry', async () => {
   const fences: number[] = [];
   const { publish, claimed } = await busyWorker({ retry: { minMs: 10 } }, ({ fence = 0 }) => {
     if (fences.push(fence) === 1) throw new Error('planned');

@@ -81,13 +81,14 @@ export function createUnitWrites({ settings, clock, system }: Server, tables: Ta
       keepMs: 'forever' as const,
     }));
     const writes = [
-      // Protection: a unit runs only if its keys are absent.
       ...(records[0] ? [dedup.insert(records, version, 'skip', mayWrite)] : []),
       ...(moved[0] ? [cursors.update(moved, version, mayMove)] : []),
     ];
     const queries = joined(writes.map((write, n) => sql`${raw(`put${n}`)} AS (${write})`));
     const written = raw(writes.map((_, n) => `TABLE put${n}`).join(' UNION ALL '));
-    const fields = sql`(count(*) = ${records.length + moved.length})::text AS is_locked, ${raw(limits)} AS limits`;
+    // Protection: a unit runs only if it has written all its rows.
+    const isLocked = sql`count(*) = ${records.length + moved.length}`;
+    const fields = sql`(${isLocked})::text AS is_locked, ${raw(limits)} AS limits`;
     if (!isBatch)
       return statementOf(prepared(sql`WITH ${queries} SELECT ${fields} FROM (${written}) put`));
     // The handler gets the earlier timeout back.
@@ -132,6 +133,7 @@ export function createUnitWrites({ settings, clock, system }: Server, tables: Ta
         }));
         const claiming = commitStatement(tables, { records: claims, read: new Map() }, moves);
         const ids = inStreams?.map(({ documentId }) => documentId);
+        // Protection: a unit that fails commits none of its final records.
         const statements = [claiming, ...(ids ? [dedup.remove(ids, always)] : [])];
         return ['ROLLBACK TO ptk_step', releaseSavepoint, ...statements.map(statementOf), 'COMMIT'];
       },

@@ -21,11 +21,10 @@ export type Plan = {
 };
 
 /**
- * Commands for a worker. A claim is "deferred" if the key is recorded inside the handler's
- * transaction, instead of before it.
- * - `hold`: for each `Mode`, the next call with a deferred claim keeps its transaction open.
+ * Commands for a worker.
+ * - `hold`: for each `Mode`, the next call in a unit keeps its transaction open.
  * - `release`: those calls continue.
- * - `poison`: the next message with a deferred claim becomes the one that kills the process.
+ * - `poison`: the next message in a unit becomes the one that kills the process.
  */
 export type Command = 'hold' | 'release' | 'poison';
 

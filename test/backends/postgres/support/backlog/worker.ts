@@ -17,7 +17,7 @@ type Context = { readonly transaction: Parameters<typeof book>[0]; readonly atte
 
 const plan: Plan = JSON.parse(process.argv[2] ?? '');
 
-// From a certain commit rate on, the toolkit records keys inside the handler's transaction. A slow
+// From a certain commit rate on, the toolkit runs messages in units. A slow
 // machine never reaches that rate, so the hook below lowers the threshold to one commit.
 let isEager = false;
 registerHooks({
@@ -53,10 +53,9 @@ let released = Promise.withResolvers<void>();
 let running = 0;
 
 /**
- * Whether the message's key was recorded inside the handler's transaction instead of before it.
- * Only in that case does the handler already see its own key as `done`.
+ * Whether the message runs in a unit. Only then does the handler already see its own key as `done`.
  */
-async function isDeferred(consumer: Mode, { key = '' }: Order, { transaction }: Context) {
+async function isInUnit(consumer: Mode, { key = '' }: Order, { transaction }: Context) {
   const { rowCount } = await transaction.query(
     "SELECT FROM pubsub_toolkit.dedup WHERE id = $1 AND record::json ->> 'state' = 'done'",
     [dedupIdOf({ consumer, key })],
@@ -67,16 +66,16 @@ async function isDeferred(consumer: Mode, { key = '' }: Order, { transaction }: 
 async function handleOne(mode: Mode, order: Order, context: Context) {
   const { key = '' } = order;
   await book(context.transaction, ledger, order, plan.name);
-  if (choosesPoison && (await isDeferred(mode, order, context))) poison = key;
+  if (choosesPoison && (await isInUnit(mode, order, context))) poison = key;
   if (key === poison) {
     report({ said: 'crashing', key, running });
     process.kill(process.pid, 'SIGKILL');
   }
   if (order.text() === failsOnce && context.attempt === 1) {
-    if (await isDeferred(mode, order, context)) report({ said: 'failing', mode, key });
+    if (await isInUnit(mode, order, context)) report({ said: 'failing', mode, key });
     throw new Error('the first attempt fails');
   }
-  if (toHold.has(mode) && (await isDeferred(mode, order, context)) && toHold.delete(mode)) {
+  if (toHold.has(mode) && (await isInUnit(mode, order, context)) && toHold.delete(mode)) {
     report({ said: 'holding', mode, key });
     await released.promise;
   }
