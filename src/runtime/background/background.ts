@@ -27,6 +27,7 @@ import {
   type RuntimeRelay,
   startRuntimeRelay,
 } from '../../shared/outbox/relay.ts';
+import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
 import type { PendingEntry, StreamStore } from '../../shared/outbox/store.ts';
 import { asRelayLeases } from '../../shared/outbox/store.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
@@ -66,7 +67,9 @@ export function createBackground<Transaction>(
   const relayParts = async (tuning = config.tuning) => {
     const options = readOptions(outboxOptions, {}, tuning);
     const store = await context.store();
-    const publisher = withCurrentSources(context.publisher, store, system);
+    // Shared last, so that a failed look-up for one stream fails no other.
+    const shared = sharedPublisher(context.publisher, system.clock);
+    const publisher = withCurrentSources(shared, store, system);
     return {
       streams: store.streams,
       leases: asRelayLeases(store.relayLeases),

@@ -220,6 +220,7 @@ export function withStoreTimeouts<S extends object>(store: S, clock: Clock, time
 /**
  * Processes up to `most` items concurrently. Starts no more after a failure or once `mayContinue`
  * returns false.
+ * @param resumeBelow once `most` are running, the next starts when fewer than this are
  * @throws the first error
  */
 export async function forEachConcurrently<T>(
@@ -227,6 +228,7 @@ export async function forEachConcurrently<T>(
   items: AsyncIterable<T> | Iterable<T>,
   work: (item: T) => Promise<void>,
   mayContinue = () => true,
+  resumeBelow = most,
 ): Promise<void> {
   const atWork = new Set<Promise<void>>();
   const failures: unknown[] = [];
@@ -238,7 +240,7 @@ export async function forEachConcurrently<T>(
       .catch((error: unknown) => void failures.push(error))
       .finally(() => atWork.delete(one));
     atWork.add(one);
-    if (atWork.size >= most) await Promise.race(atWork);
+    if (atWork.size >= most) while (atWork.size >= resumeBelow) await Promise.race(atWork);
   }
   await Promise.all(atWork);
   if (failures.length > 0) throw failures[0];

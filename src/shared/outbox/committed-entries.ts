@@ -2,7 +2,6 @@ import { exponentialBackOff } from '../core/back-off.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { pause, waitAtMost } from '../core/time.ts';
 import { isAfter, type Position } from './decide.ts';
-import { createLimiter } from './limiter.ts';
 import { slowMs } from './publishing.ts';
 import {
   createStreamRelay,
@@ -10,9 +9,9 @@ import {
   entriesAtOnce,
   publishClaimed,
   type RelayTurn,
-  streamsAtOnce,
   type TurnParts,
 } from './relay-turns.ts';
+import { createTurnSlots } from './turn-slots.ts';
 
 /** Where a transaction has written an entry: in a stream, or else under an id. */
 export type EntryRef = (Position & { readonly stream: string }) | { readonly id: string };
@@ -35,7 +34,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
   const { streams, denials, log } = parts;
   const { clock } = parts.system;
   const relayStream = createStreamRelay({ ...parts, earlyMs: clockErrorMs });
-  const limited = createLimiter(clock, streamsAtOnce, parts.storeTimeoutMs);
+  const admitted = createTurnSlots(parts);
   const stopping = new AbortController();
   const { signal } = stopping;
   const running = new Set<Promise<void>>();
@@ -80,7 +79,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
     try {
       for (let waits = 0; waits <= mostWaits && !signal.aborted;) {
         // A slow turn continues, but gives up its slot.
-        const started = limited(async () => {
+        const started = admitted(stream, async () => {
           await start;
           const result = takeTurn(stream, state, waits > 0);
           await waitAtMost(clock, slowMs, result);

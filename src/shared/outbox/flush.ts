@@ -13,6 +13,7 @@ import {
   streamsAtOnce,
 } from './relay-turns.ts';
 import type { PendingEntry } from './store.ts';
+import { forEachStream } from './turn-slots.ts';
 
 /** The entries that one process wrote and left to a relay. */
 export type OwnEntries = {
@@ -158,12 +159,8 @@ export function createOutboxFlush(given: RelayParts, own: OwnEntries) {
     const carrying = own.hasCarried() && streams.dueCounters?.(clock.nowMs() + horizonMs);
     if (carrying) await forEachConcurrently(streamsAtOnce, carrying, unload, mayContinue);
     const listed = own.listed?.()?.streams;
-    await forEachConcurrently(
-      streamsAtOnce,
-      listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs),
-      flush,
-      mayContinue,
-    );
+    const names = listed ? ['', ...listed] : streams.dueStreams(clock.nowMs() + horizonMs);
+    await forEachStream(parts, names, flush, signal);
     throwFirstFailure(turns);
   };
   return { one, all };

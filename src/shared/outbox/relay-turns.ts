@@ -29,7 +29,14 @@ import {
   requestsOf,
 } from './publishing.ts';
 import { endRejected, type KeepsRejected } from './rejected.ts';
-import { type PendingEntry, relayLeaseKeepMs, relayLeaseOf, type StreamStore } from './store.ts';
+import {
+  type Mark,
+  type PendingEntry,
+  relayLeaseKeepMs,
+  relayLeaseOf,
+  type StreamStore,
+  sharesCalls,
+} from './store.ts';
 
 export type RelayParts = {
   readonly streams: StreamStore;
@@ -49,7 +56,11 @@ export function resolveRelayParts(given: RelayParts & KeepsRejected) {
   const system = withStoreClock(given.streams, given.system);
   const streams = withStoreTimeouts(given.streams, system.clock, options.storeTimeoutMs);
   const publisher = publisherWithTopicBackOff(given.publisher, system);
-  const mark = createMarker(streams, options.stubTtlSeconds * 1000);
+  const keepMs = options.stubTtlSeconds * 1000;
+  // A store that gets each stream's marks separately can keep a locked entry from failing others.
+  const mark = sharesCalls(streams)
+    ? (marks: readonly Mark[]) => streams.markPublished(marks, keepMs)
+    : createMarker(streams, keepMs);
   return { ...given, ...options, system, streams, publisher, mark };
 }
 

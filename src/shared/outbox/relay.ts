@@ -3,7 +3,7 @@ import { createDenials, deniedMs } from '../core/denials.ts';
 import { textOf } from '../core/errors.ts';
 import { readOptions } from '../core/options.ts';
 import type { Clock } from '../core/ports.ts';
-import { forEachConcurrently, requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
+import { requestRunMs, waitAtMost, withStoreClock } from '../core/time.ts';
 import {
   type DueWork,
   type RunningWork,
@@ -22,9 +22,9 @@ import {
   type RelayTurn,
   relayUnordered,
   resolveRelayParts,
-  streamsAtOnce,
 } from './relay-turns.ts';
 import { startStandby } from './standby.ts';
+import { forEachStream } from './turn-slots.ts';
 
 /**
  * The counts of one relay pass. `failed`: requests that will be retried. `dead`: permanently
@@ -257,10 +257,10 @@ function createRounds(
     const isWhole = kind === 'whole';
     const after = from;
     const fromMs = kind === 'due' ? streams.searchFromMs?.() : undefined;
-    const work = async (stream: string) => {
+    const work = async (stream: string, isNext: boolean) => {
       // Protection: the relay publishes what a publisher left behind.
       if (atWork.has(stream)) return;
-      from = stream;
+      if (isNext) from = stream;
       const ownTurn = committed.turnOf(stream);
       if (ownTurn !== undefined) {
         done.own += 1;
@@ -279,15 +279,15 @@ function createRounds(
     // Protection: a relay moves messages from counters to the outbox.
     const notUnloaded = await unloadDue(signal, isWhole);
     done.failed += notUnloaded;
-    await forEachConcurrently(
-      streamsAtOnce,
+    await forEachStream(
+      parts,
       streams.dueStreams(
         clock.nowMs() - (kind === 'sweep' ? standbyRules.abandonedMs : 0),
         after,
         fromMs,
       ),
       work,
-      () => !signal.aborted,
+      signal,
     );
     if (!signal.aborted) from = undefined;
     if (isWhole) await Promise.all(atWork.values());

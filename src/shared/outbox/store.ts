@@ -188,6 +188,11 @@ export interface StreamStore<Transaction = unknown> {
   /** A stream's pending entries, lowest sequence number first. */
   pending(stream: string, limit: number): Promise<readonly PendingEntry[]>;
   /**
+   * Whether `pending` would return at most about 20 kB. A relay publishes more such streams at a
+   * time. Only for a store whose concurrent calls share requests, including `markPublished`.
+   */
+  isPageSmall?(stream: string, limit: number): Promise<boolean>;
+  /**
    * Entries without a stream that are due, the longest due first. Entries that `accepts` refuses do
    * not count towards the limit.
    * @param fromMs a result of `searchFromMs`
@@ -231,6 +236,8 @@ export interface StreamStore<Transaction = unknown> {
     onError: (error: unknown) => void,
   ): () => void;
 }
+
+export const sharesCalls = (streams: StreamStore): boolean => streams.isPageSmall !== undefined;
 
 export const relayLeaseKeepMs = 86_400_000;
 

@@ -245,7 +245,7 @@ describe('a running relay', () => {
     await db.runTransaction((tx) => outbox().add(tx, { topic: 'silent', key: 'k', data: 'x' }));
     running({ publisher: half });
     onTestFinished(down.open);
-    // A relay works on at most 16 streams at a time.
+    // On Firestore, a relay works on at most 16 streams at a time.
     await expect.poll(() => unanswered).toBe(16);
     await strict.publish(draft('k1', { stream: 'other' }));
     await db.runTransaction((tx) => outbox().add(tx, { topic: 't', key: 'alone', data: 'x' }));

@@ -14,6 +14,7 @@ import type { Queryable } from './connection/driver.ts';
 import { nameIn, storedName } from './decide.ts';
 import { dueAtCommit } from './due.ts';
 import { isUnlocked, postgresMarkPublished } from './mark-published.ts';
+import { sharePendingReads } from './pending.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, joined, list, millis, raw, type Sql, sql } from './sql.ts';
 import { counterStateOf, entryIdsOf, postgresStreamsWithin } from './streams-within.ts';
@@ -57,6 +58,7 @@ export function entriesIn(
 export function postgresStreamStore(server: Server, tables: Tables): StreamStore<Queryable> {
   const { run, clock } = server;
   const { streams, outbox } = tables;
+  const pages = sharePendingReads(server, tables);
 
   /**
    * By stream, the lowest pending entry at the last read. A counter numbers entries in the order of
@@ -146,18 +148,17 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     },
 
     async pending(stream, limit) {
-      const ofStream = sql`t.state = 'pending' AND t.stream <> '' AND t.stream = ${storedName(stream)}`;
       const lowest = lowestOf.get(stream);
-      const from = lowest ? sql`(t.epoch, t.seq) >= (${lowest.epoch}, ${lowest.seq})` : always;
+      const rows = await pages.read(limit)({ stream, lowest });
       const entries = untilUnreadable(
-        (
-          await outbox.select(sql`${ofStream} AND ${from} ORDER BY t.epoch, t.seq LIMIT ${limit}`)
-        ).map(pendingOf),
+        rows.flatMap((row) => outbox.found(row) ?? []).map(pendingOf),
       );
       // A search may have forgotten the stream during this read.
       if (entries[0] && lowestOf.get(stream) === lowest) rememberLowest(entries[0].entry);
       return entries;
     },
+
+    isPageSmall: (stream, limit) => pages.isSmall(limit)({ stream, lowest: lowestOf.get(stream) }),
 
     async dueUnordered(nowMs, limit, accepts = () => true, fromMs) {
       const readable: PendingEntry[] = [];

@@ -3,7 +3,7 @@ import { isDueToRow, nameIn, storedName } from '../decide.ts';
 import { joined, list, prepared, type RunStatement, raw, type Sql, sql } from '../sql.ts';
 import type { Row } from './driver.ts';
 
-const limits = { items: 100, bytes: 2 * 1024 * 1024 };
+export const limits = { items: 100, bytes: 2 * 1024 * 1024 };
 /** The size of a row is known only after the read. This keeps a response to 32 messages. */
 const assumedMessageBytes = 64 * 1024;
 
