@@ -70,6 +70,8 @@ test('requests of many turns share a statement while the connections are busy', 
   const { store, leases, append, held, statements } = await opened({ connections: 2 });
   await Promise.all(keys(10).map((stream) => append(stream, 'first')));
   const entries = await Promise.all(keys(10).map((stream) => store.streams.pending(stream, 1)));
+  // Opens both connections.
+  await Promise.all(keys(2).map(() => store.streams.readClock()));
   const free = Promise.withResolvers<void>();
   held.until = free.promise;
   const calls: Promise<unknown>[] = [store.streams.readClock(), store.streams.readClock()];
