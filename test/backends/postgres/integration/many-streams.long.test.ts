@@ -92,7 +92,8 @@ test('a relay holds the large messages of only 16 streams, and small ones pass t
   });
   const first = pass({ signal: stop.signal });
   await expect.poll(() => streams.pending('small029', 1)).toEqual([]);
-  await expect.poll(() => seen.toSorted()).toEqual([...names('large', 16), ...names('small', 30)]);
+  await expect.poll(() => seen.length).toBeGreaterThanOrEqual(46);
+  expect(seen.toSorted()).toEqual([...names('large', 16), ...names('small', 30)]);
 
   // The next pass resumes at the streams that were passed, before it begins anew.
   stop.abort();
