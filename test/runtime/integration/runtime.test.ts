@@ -8,6 +8,8 @@ import { deadLettersOf } from '../../../src/runtime/context/dead-letters.ts';
 import { createRuntime } from '../../../src/runtime/runtime.ts';
 import { firestoreStore } from '../../../src/shared/backends/firestore/store.ts';
 import type { Store } from '../../../src/shared/backends/store/store.ts';
+import { ToolkitError } from '../../../src/shared/core/errors.ts';
+import type { Publisher } from '../../../src/shared/core/ports.ts';
 import { parkedFor } from '../../../src/shared/fifo/store.ts';
 import { silentLog, testMessage } from '../../../src/testing/doubles.ts';
 import { memoryRecordStore } from '../../../src/testing/memory.ts';
@@ -118,6 +120,31 @@ describe('a runtime', () => {
       letters.publish(testMessage(), { kind: 'deadLetter', reason: 'refused', detail: 'no' }),
     ).rejects.toThrow('set DEAD_LETTER_TOPIC');
     expect(await letters.refuses()).toBe(true);
+  });
+
+  test('copies concurrent dead letters in one call, and cuts only the one that is refused', async () => {
+    const { runtime } = runtimeOn('connect', {}, { deadLetterTopic: 'dead' });
+    const accepted: unknown[][] = [];
+    const publisher: Publisher = {
+      async publish(_, messages) {
+        const own = messages.map(({ attributes }) => attributes.own);
+        if (own.includes('bad')) throw new ToolkitError('REFUSED', 'a bad attribute');
+        accepted.push(own);
+        return messages.map(() => 'id');
+      },
+    };
+    const context = { ...runtime, publisher, storesDeadLetters: async () => false };
+    const letters = deadLettersOf(context as never, { mayBeReadOnly: true });
+    const copy = (own: string) =>
+      letters.publish(testMessage({ attributes: { own } }), {
+        kind: 'deadLetter',
+        reason: 'refused',
+        detail: '',
+      });
+    await Promise.all(['a', 'b', 'c'].map(copy));
+    expect(accepted.splice(0)).toEqual([['a', 'b', 'c']]);
+    await Promise.all(['a', 'bad', 'c'].map(copy));
+    expect(accepted.flat().toSorted()).toEqual(['a', 'c', undefined]);
   });
 
   test('stores a message that a command skips, though it knows no dead-letter topic', async () => {

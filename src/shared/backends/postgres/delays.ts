@@ -17,7 +17,7 @@ import type { Queryable } from './connection/driver.ts';
 import { storedName } from './decide.ts';
 import { createDueWindow, everything } from './due-window.ts';
 import { postgresPayloadsWithin } from './payloads.ts';
-import { checkedRecord, postgresRecordStore } from './records.ts';
+import { checkedRecord, postgresRecordStore, shareRemovals } from './records.ts';
 import type { Server } from './server.ts';
 import { always, instant, millis, type RunStatement, type Sql, sql, withQueries } from './sql.ts';
 import { newVersion, storedOfRow, type Write } from './table.ts';
@@ -179,10 +179,13 @@ export function postgresDelayTransactions(
   };
 }
 
-export const postgresTaskMarks = (server: Server, { marks }: Tables): TaskMarks => ({
-  due: async (atMs, limit) =>
-    (await marks.select(sql`t.due_at <= ${instant(atMs)} ORDER BY t.due_at LIMIT ${limit}`)).map(
-      ({ id, record }) => ({ id, entryKey: record.entryKey }),
-    ),
-  remove: async (id) => void (await server.run(marks.remove([id], always))),
-});
+export function postgresTaskMarks(server: Server, { marks }: Tables): TaskMarks {
+  const remove = shareRemovals(server, marks);
+  return {
+    due: async (atMs, limit) =>
+      (await marks.select(sql`t.due_at <= ${instant(atMs)} ORDER BY t.due_at LIMIT ${limit}`)).map(
+        ({ id, record }) => ({ id, entryKey: record.entryKey }),
+      ),
+    remove: async (id) => void (await remove({ id })),
+  };
+}

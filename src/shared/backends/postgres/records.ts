@@ -3,7 +3,7 @@ import type { RecordStore, Revised, Stored, Version } from '../../core/ports.ts'
 import { bodyBytesOf, shareStatements } from './connection/shared-statements.ts';
 import { storedName } from './decide.ts';
 import { defaultLockTimeout, type Server, sharedWait } from './server.ts';
-import { prepared, raw, type Sql, sql } from './sql.ts';
+import { always, list, prepared, raw, type Sql, sql } from './sql.ts';
 import { newVersion, storedOfRow, type Table, type Write } from './table.ts';
 
 /** @throws RECORD_UNREADABLE */
@@ -42,6 +42,7 @@ export function conditionalWrites<R>(
 /**
  * @param also further members of the `WITH` clause, in which `put` has the written ids
  * @param lockWaitOf limits the lock wait of a write that has a statement to itself
+ * @param columns further columns of the result, which are evaluated for each written row
  * @returns a function that writes a record in a statement that it may share, and resolves to its
  * new version; `undefined` after a conflict
  */
@@ -50,12 +51,13 @@ export function sharePuts<R, W extends Write<R> = Write<R>>(
   table: Table<R>,
   also: (writes: readonly W[]) => Sql = () => raw(''),
   lockWaitOf: (write: W) => Sql = () => defaultLockTimeout,
+  columns: Sql = raw(''),
 ): (write: W) => Promise<Version | undefined> {
   const putAll = async (writes: readonly W[], condition: Sql) => {
     const version = newVersion();
     const rows = await server.run(
       prepared(
-        sql`WITH ${conditionalWrites(table, writes, version, condition)}${also(writes)} SELECT id FROM put`,
+        sql`WITH ${conditionalWrites(table, writes, version, condition)}${also(writes)} SELECT id${columns} FROM put`,
       ),
     );
     const written = new Set(rows.map(({ id }) => id));
@@ -67,6 +69,35 @@ export function sharePuts<R, W extends Write<R> = Write<R>>(
     sendAlone: async (write) => (await putAll([write], lockWaitOf(write)))[0],
     sendTogether: async (writes) =>
       (await putAll(writes, sharedWait)).map((response) => ({ response })),
+  });
+}
+
+/** Without a `version`, any version of the row is deleted. */
+type Removal = { readonly id: string; readonly version?: Version };
+
+/**
+ * @returns a function that deletes a row in a statement that it may share, and resolves to whether
+ * that statement has deleted it
+ */
+export function shareRemovals<R>(
+  server: Server,
+  table: Table<R>,
+): (removal: Removal) => Promise<boolean> {
+  const removeAll = async (removals: readonly Removal[], condition: Sql) => {
+    const ids = removals.map(({ id }) => id);
+    const versions = list(removals.map(({ version }) => version ?? null));
+    const expected = sql`(${versions})[array_position(${list(ids.map(storedName))}, t.id)]`;
+    const rows = await server.run(
+      table.remove(ids, sql`coalesce(t.version::text = ${expected}, true) AND ${condition}`),
+    );
+    const removed = new Set(rows.map(({ id }) => id));
+    return ids.map((id) => removed.has(storedName(id)));
+  };
+  return shareStatements(server.queue, {
+    sizeOf: ({ id }) => ({ items: 1, bytes: 0, ids: [storedName(id)] }),
+    sendAlone: async (removal) => (await removeAll([removal], always)).includes(true),
+    sendTogether: async (removals) =>
+      (await removeAll(removals, sharedWait)).map((response) => ({ response })),
   });
 }
 
@@ -123,7 +154,8 @@ export function extendedRecordStore<R extends Revised>(
 /**
  * A record store that wakes the watches of its table, in all processes, after it has written a
  * record that `isWork`.
- * @param also further members of the `WITH` clause of each put, in which `written` has its row
+ * @param also further members of the `WITH` clause of each put, in which `written` has its row.
+ * Such a put shares no statement
  */
 export function notifyingRecordStore<R extends Revised>(
   server: Server,
@@ -131,19 +163,17 @@ export function notifyingRecordStore<R extends Revised>(
   isWork: (record: R) => boolean,
   also?: Sql,
 ): RecordStore<R> {
-  const plain = also
-    ? extendedRecordStore(
-        server,
-        table,
-        (write) => sql`WITH written AS (${write})${also} TABLE written`,
-      )
-    : postgresRecordStore(server, table);
-  const notifying = extendedRecordStore(
-    server,
-    table,
-    (write) =>
-      sql`WITH written AS (${write})${also ?? raw('')} SELECT ${server.notifying(table.tableName)} AS notified FROM written`,
-  );
+  const storeWith = (columns: Sql) =>
+    also
+      ? extendedRecordStore(
+          server,
+          table,
+          (write) => sql`WITH written AS (${write})${also} SELECT id${columns} FROM written`,
+        )
+      : recordStoreOver(server, table, sharePuts(server, table, undefined, undefined, columns));
+  const plain = storeWith(raw(''));
+  // Postgres delivers the equal notifications of one commit as one.
+  const notifying = storeWith(sql`, ${server.notifying(table.tableName)} AS notified`);
   return {
     get: plain.get,
     async put(id, record, expected, keepMs) {

@@ -7,16 +7,18 @@ import {
 import type {
   BodyHolder,
   DeadLetterQuery,
+  DeadLetterRecord,
   DeadLetterStore,
   RetryOwner,
 } from '../../failures/dead-letters/store.ts';
 import type { RetryStore } from '../../failures/retries/store.ts';
 import { droppingBody, keepingBody } from './bodies.ts';
+import { shareStatements } from './connection/shared-statements.ts';
 import { storedName } from './decide.ts';
 import { dueByOwner } from './due.ts';
-import { notifyingRecordStore } from './records.ts';
+import { notifyingRecordStore, shareRemovals } from './records.ts';
 import type { Server } from './server.ts';
-import { instant, joined, raw, type Sql, sql } from './sql.ts';
+import { instant, joined, list, raw, type Sql, sql } from './sql.ts';
 import { type Found, hasId, storedOfRow, type Table } from './table.ts';
 import type { Tables } from './tables.ts';
 
@@ -63,6 +65,7 @@ export function postgresRetryStore(server: Server, tables: Tables): RetryStore {
     retries,
     ({ runId }) => runId === '',
   );
+  const remove = shareRemovals(server, retries);
   return {
     ...records,
     nextDueAtMs,
@@ -72,15 +75,15 @@ export function postgresRetryStore(server: Server, tables: Tables): RetryStore {
     due: (owner, limit, fromMs) => due(owner, server.clock.start(), limit, fromMs),
     async remove(id, version, message) {
       const body = ownBodyOf(message);
-      const deleting = () => {
+      const deleting = async () => {
+        if (!body) return remove({ id, version });
         const row = retries.remove([id], sql`t.version::text = ${version}`);
-        return server.run(
-          body ? sql`WITH written AS (${row})${droppingBody(tables, body)} TABLE written` : row,
-        );
+        const both = sql`WITH written AS (${row})${droppingBody(tables, body)} TABLE written`;
+        return (await server.run(both)).length > 0;
       };
       // Once the row is deleted, no process will revisit it. So retry after a lost response: the
       // caller needs a result to do its follow-up work.
-      return (await deleting().catch(deleting)).length > 0;
+      return deleting().catch(deleting);
     },
     async endOf(queue, end) {
       const order = raw(end === 'first' ? 'ASC' : 'DESC');
@@ -106,11 +109,43 @@ const columnOf: Readonly<Record<keyof DeadLetterQuery, string>> = {
 };
 
 export function matching(query: DeadLetterQuery): Sql {
+  // A key has few dead letters. The concatenation keeps the planner from the other indexes.
+  const unindexed = query.key === undefined ? '' : " || ''";
   const conditions = Object.entries(columnOf).flatMap(([member, column]) => {
     const value = query[member as keyof DeadLetterQuery];
-    return value === undefined ? [] : sql`t.${raw(column)} = ${storedName(value)}`;
+    const expression = raw(member === 'key' ? column : column + unindexed);
+    return value === undefined ? [] : sql`t.${expression} = ${storedName(value)}`;
   });
   return joined(conditions, ' AND ');
+}
+
+type Page = { readonly query: DeadLetterQuery; readonly limit: number; readonly after: string };
+
+/**
+ * Every retry that succeeds looks for further dead letters of its key, and rarely finds one. So
+ * concurrent lookups share a statement, and only those that may have a result read their page.
+ */
+function readingPages(server: Server, table: Table<DeadLetterRecord>): DeadLetterStore['page'] {
+  const read = async ({ query, limit, after }: Page) =>
+    (
+      await table.select(
+        sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`,
+      )
+    ).map(listed);
+  const readOfKey = shareStatements(server.queue, {
+    sizeOf: () => ({ items: 1, bytes: 0 }),
+    sendAlone: read,
+    async sendTogether(pages) {
+      const column = (name: keyof DeadLetterQuery) =>
+        list(pages.map(({ query }) => storedName(query[name] ?? '')));
+      const counts = await server.run(sql`SELECT (SELECT count(*) FROM ${table.name} t
+          WHERE t.key = r.key AND t.state || '' = r.state AND t.consumer || '' = r.consumer)::text AS count
+        FROM unnest(${column('key')}, ${column('state')}, ${column('consumer')}) WITH ORDINALITY AS r (key, state, consumer, n) ORDER BY r.n`);
+      return counts.map(({ count }) => (count === '0' ? { response: [] } : 'alone'));
+    },
+  });
+  return (query, limit, after = '') =>
+    (query.key && query.consumer ? readOfKey : read)({ query, limit, after });
 }
 
 /** Dead letters in the table `dead_letters`. */
@@ -127,12 +162,7 @@ export function postgresDeadLetterStore(server: Server, tables: Tables): DeadLet
     watch,
     pollsWatches: true,
     due: (owner, nowMs, limit, fromMs) => due(owner, instant(nowMs), limit, fromMs),
-    page: async (query, limit, after = '') =>
-      (
-        await deadLetters.select(
-          sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`,
-        )
-      ).map(listed),
+    page: readingPages(server, deadLetters),
     count: async (query) => deadLetters.count(matching(query)),
   };
 }
