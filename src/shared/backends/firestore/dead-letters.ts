@@ -1,6 +1,7 @@
 import type { Firestore, Query } from '@google-cloud/firestore';
 import { hash } from '../../core/message.ts';
 import type { Clock } from '../../core/ports.ts';
+import { type SharingClock, shareCalls } from '../../core/shared-calls.ts';
 import { encodeGroup, groupOf } from '../../failures/dead-letters/group-key.ts';
 import type { GroupKey } from '../../failures/dead-letters/inspection.ts';
 import type {
@@ -8,6 +9,7 @@ import type {
   DeadLetterRecord,
   DeadLetterStore,
 } from '../../failures/dead-letters/store.ts';
+import { codeOf, grpcCode } from '../google/grpc.ts';
 import { recordsWithBodies } from './bodies.ts';
 import {
   dueBy,
@@ -42,6 +44,42 @@ export const groupPrefixOf = (subscription: string): string => hash(subscription
 export const groupOrderOf = (group: GroupKey, deadAtMs: number): string =>
   orderOf(groupPrefixOf(group.subscription) + hash(encodeGroup(group)).slice(0, 32), deadAtMs);
 
+type Page = Parameters<DeadLetterStore['page']>;
+/** The most values that the operator `in` takes. */
+const keysAtOnce = 30;
+const mostFound = 100;
+
+/** Concurrent lookups by key share a query. Only those that may have a result read their page. */
+function readingPages(letters: Query, clock: SharingClock): DeadLetterStore['page'] {
+  const read = async ([query, limit, after]: Page) => {
+    const ordered = matching(letters, query).orderBy('__name__').limit(limit);
+    const page = after === undefined ? ordered : ordered.startAfter(after);
+    return recordsIn<DeadLetterRecord>(await runQuery(page)).map(withoutOrders);
+  };
+  const readOfKey = shareCalls({
+    clock,
+    limits: { items: keysAtOnce, bytes: 0 },
+    sizeOf: () => ({ items: 1, bytes: 0 }),
+    isDueToOne: (error) => codeOf(error) === grpcCode.invalidArgument,
+    sendAlone: read,
+    async sendTogether(pages) {
+      const keys = pages.map(([{ key }]) => key);
+      const open = letters.where('state', '==', 'dead').where('key', 'in', [...new Set(keys)]);
+      const { docs } = await runQuery(open.select('key').limit(mostFound));
+      const found = new Set(docs.map((one) => one.get('key')));
+      return keys.map((key) =>
+        found.has(key) || docs.length === mostFound ? 'alone' : { response: [] },
+      );
+    },
+  });
+  return (...page) => {
+    const [{ state, key }] = page;
+    return withStoreErrors(() =>
+      (state === 'dead' && key?.isWellFormed() ? readOfKey : read)(page),
+    );
+  };
+}
+
 /**
  * Dead letters in `ptk-dead-letters`. Every query uses single-field indexes only, so it also works
  * on a database whose indexes were not updated.
@@ -59,12 +97,7 @@ export function firestoreDeadLetterStore(
       retryOrder: record.state === 'retrying' ? retryOrderOf(record, record.dueAtMs) : null,
       groupOrder: record.state === 'dead' ? groupOrderOf(groupOf(record), record.deadAtMs) : null,
     })),
-    page: (query, limit, after) =>
-      withStoreErrors(async () => {
-        const ordered = matching(collection, query).orderBy('__name__').limit(limit);
-        const page = after === undefined ? ordered : ordered.startAfter(after);
-        return recordsIn<DeadLetterRecord>(await runQuery(page)).map(withoutOrders);
-      }),
+    page: readingPages(collection, clock),
     count: (query) =>
       withStoreErrors(async () => (await matching(collection, query).count().get()).data().count),
     due: (owner, nowMs, limit, fromMs) =>

@@ -121,10 +121,7 @@ export function matching(query: DeadLetterQuery): Sql {
 
 type Page = { readonly query: DeadLetterQuery; readonly limit: number; readonly after: string };
 
-/**
- * Every retry that succeeds looks for further dead letters of its key, and rarely finds one. So
- * concurrent lookups share a statement, and only those that may have a result read their page.
- */
+/** Concurrent lookups by key share a statement. Only those that may have a result read their page. */
 function readingPages(server: Server, table: Table<DeadLetterRecord>): DeadLetterStore['page'] {
   const read = async ({ query, limit, after }: Page) =>
     (

@@ -113,7 +113,10 @@ export type ListedDeadLetter = Stored<DeadLetterRecord> & { readonly id: string 
  * Stores dead letters by id. Every call throws STORE_UNAVAILABLE if the database does not respond.
  */
 export interface DeadLetterStore extends RecordStore<DeadLetterRecord>, RetryWatches {
-  /** Up to `limit` matching records, ordered by id, starting after the id `after`. */
+  /**
+   * Up to `limit` matching records, ordered by id, starting after the id `after`. Every retry that
+   * succeeds asks for the open dead letters of its key, and there are rarely any.
+   */
   page(query: DeadLetterQuery, limit: number, after?: string): Promise<readonly ListedDeadLetter[]>;
   count(query: DeadLetterQuery): Promise<number>;
   /**

@@ -105,6 +105,25 @@ export function deadLetterStoreContract(
     }
   });
 
+  test('concurrent pages of keys have the results that each has alone', async () => {
+    const store = await filled({
+      a: { key: 'k1' },
+      b: { key: 'k1' },
+      c: { key: 'k2', consumer: 'other' },
+      d: { key: 'k3', state: 'closed' },
+      e: { key: 'k35' },
+    });
+    const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
+    const pages = await Promise.all([
+      ...keys.map((key) => store.page({ state: 'dead', consumer: 'billing', key }, 10)),
+      store.page({ state: 'closed', consumer: 'billing', key: 'k3' }, 10),
+    ]);
+    assertStored(
+      pages.flatMap((page, index) => page.map(({ id }) => `${index} ${id}`)),
+      ['1 a', '1 b', '35 e', '40 d'],
+    );
+  });
+
   test('page returns at most its limit, in the order of the ids, after a given id, with versions that put accepts', async () => {
     const store = await filled({ c: {}, a: {}, d: {}, b: {} });
     const page = await store.page({ state: 'dead' }, 2, 'a');
