@@ -105,7 +105,10 @@ const starting = (args: (world: World) => string[]): Job => ({
   run: (world, count, measure) =>
     measure(() =>
       oneByOne(messagesOf(count), () =>
-        promisify(execFile)(process.execPath, args(world), { cwd: world.folder }),
+        promisify(execFile)(process.execPath, args(world), {
+          cwd: world.folder,
+          env: { ...process.env, DATABASE_URL: world.url },
+        }),
       ),
     ),
 });
@@ -230,5 +233,5 @@ export const jobs: Readonly<Record<string, Job>> = {
   startPostgres: importing('pubsub-toolkit', 'pubsub-toolkit/postgres'),
   startVersion: starting(() => [cli, '--version']),
   startHelp: starting(() => [cli, '--help']),
-  startStatus: starting(({ projectId }) => [cli, 'status', '--project', `${projectId}-empty`]),
+  startStatus: starting(({ projectId }) => [cli, 'status', '--project', projectId]),
 };

@@ -52,6 +52,7 @@ export async function openWorld(servers: Servers, folder: string) {
   return {
     folder,
     projectId,
+    url,
     pool,
     google,
     ptk,
