@@ -98,7 +98,7 @@ export interface Executor {
   readonly pool: Semaphore | undefined;
   /** The phase for a claim that is about to be written; `undefined` if its handler can start at once. */
   phaseOfClaim(runsOnce: boolean): Phase | undefined;
-  /** Whether a handler that runs on a pool has used its `fence`, so that no claim may be deferred. */
+  /** Whether a handler that runs on a pool has used its `fence`, so that no message may run in a unit. */
   readsFence(): boolean;
 
   // Before a message joins a batch

@@ -389,7 +389,7 @@ export const heldByUnit = (cursor: Cursor, leaseMs: number): Cursor => ({
   leaseMs,
 });
 
-export const isHeldByUnit = ({ runId }: Cursor): boolean => runId.endsWith('.unit');
+export const isHeldByUnit = ({ runId }: Cursor): boolean => /\.unit$/.test(runId);
 
 /** Releases the stream without moving the cursor. */
 export const withLeaseReleased = (cursor: Cursor): Cursor =>

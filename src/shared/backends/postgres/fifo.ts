@@ -19,6 +19,7 @@ import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
 import { hasId, newVersion, storedOfRow, unreadBytesOf, type Write } from './table.ts';
 import type { Tables } from './tables.ts';
+import { withUnitStart } from './unit-starts.ts';
 
 /** Streams whose lowest parked message one query reads. */
 const streamsAtOnce = 100;
@@ -85,7 +86,7 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
     recordStoreOver(server, cursors, (write) => putCursor({ ...write, unpark }));
   const plain = cursorsUnparking([]);
   const records: typeof plain = {
-    get: plain.get,
+    get: (key) => plain.get(key).then((cursor) => withUnitStart(tables, key, cursor)),
     // A unit may lock a free cursor after it was read, and its row keeps the expected version.
     put: (key, record, expected, keepMs) =>
       plain.put(key, record, expected, keepMs).catch(async (error: unknown) => {
@@ -133,7 +134,8 @@ export function postgresFifoStore(server: Server, tables: Tables): FifoStore {
       [cursors, [cursorKey]],
       [source, [id]],
     ]);
-    const cursor = storedOfRow(cursors.found(row(cursors, cursorKey)));
+    const stored = storedOfRow(cursors.found(row(cursors, cursorKey)));
+    const cursor = await withUnitStart(tables, cursorKey, stored);
     const unreadBytes = unreadBytesOf(row(source, id));
     if (unreadBytes !== undefined) return { cursor, parked: undefined, unreadBytes };
     const there = parked.found(row(source, id));

@@ -1,5 +1,6 @@
 import { type Cursor, passedOver, placedAt } from '../cursor.ts';
 import type { StreamPosition } from '../store.ts';
+import { isDerivedName } from '../stream-names.ts';
 
 // A handler that forwards a stream's attributes publishes to a derived stream, which its
 // subscribers never asked for. A subscriber with a filter may be unable to tell whether the filter
@@ -41,3 +42,9 @@ export function wasPassedAsFiltered(
   // Once the list has overflowed, only a dedup record can tell whether the message has run.
   return cursor.skipped.includes(seq) || (seq < cursor.start && seq > (cursor.unrecorded ?? 0));
 }
+
+/** Whether a sequence number that stays missing may be assumed to be excluded by the filter. */
+export const isFilteredAndDerived = (
+  { hasFilter, hasOpaqueFilter }: Partial<Record<'hasFilter' | 'hasOpaqueFilter', boolean>>,
+  stream: string,
+): boolean => Boolean(hasFilter || hasOpaqueFilter) && isDerivedName(stream);

@@ -9,8 +9,8 @@ import { streamLeaseRemainingMs } from '../decide.ts';
 import { noDirective, outsidePauseMs } from '../directives/decide.ts';
 import type { FifoLayer, PassOver, SubscriptionParts } from '../options.ts';
 import type { StreamPosition } from '../store.ts';
-import { isDerivedName, publishedNameOf } from '../stream-names.ts';
-import { passedAsFiltered } from './decide-filtered.ts';
+import { publishedNameOf } from '../stream-names.ts';
+import { isFilteredAndDerived, passedAsFiltered } from './decide-filtered.ts';
 import { lossOf } from './decide-loss.ts';
 import {
   creationLagMs,
@@ -73,8 +73,6 @@ export function createPassOver(
   const { consumer, store, clock, deliveries, gapTimeoutMs } = layer;
   const { log } = layer.telemetry;
   const { membership, hasFilter, hasOpaqueFilter = false } = subscription;
-  const isFilteredAndDerived = (stream: string) =>
-    (hasFilter || hasOpaqueFilter) && isDerivedName(stream);
   const gapTimer = createGapTimer(layer, subscription.isPushed);
   const directive = () => layer.directive?.() ?? noDirective;
   const history = ({ stream, epoch }: StreamPosition, from: number, to: number, limit: number) =>
@@ -247,7 +245,7 @@ export function createPassOver(
     // Never skip a message that has arrived. A parked duplicate of a completed message hides later
     // ones until a sweep removes it.
     const parked =
-      isFilteredAndDerived(stream) || mayJoinOrHasLoss(cursor)
+      isFilteredAndDerived(subscription, stream) || mayJoinOrHasLoss(cursor)
         ? await store.lowest(consumer, stream)
         : undefined;
     if (parked && (parked.epoch < epoch || (parked.epoch === epoch && parked.seq <= from)))
@@ -285,7 +283,8 @@ export function createPassOver(
     if (!gap) return 'expected';
     const { stream, epoch } = position;
     const { from, arrived, parkedAtMs } = gap;
-    const assumesFilter = isFilteredAndDerived(stream) && (hasOpaqueFilter || !gap.isOwn);
+    const assumesFilter =
+      isFilteredAndDerived(subscription, stream) && (hasOpaqueFilter || !gap.isOwn);
     const skipTo = async (next: number, level: 'debug' | 'info' | 'warn') => {
       const passed = assumesFilter ? passedAsFiltered : passedOver;
       const write = passed(cursor, layer.peers.newId(), next - 1, gap.source?.origin);
@@ -320,7 +319,7 @@ export function createPassOver(
 
   return {
     onDelivery(position) {
-      if (isFilteredAndDerived(position.stream)) gapTimer.onDelivery(position);
+      if (isFilteredAndDerived(subscription, position.stream)) gapTimer.onDelivery(position);
     },
     joinsUntilMs: () =>
       subscription.joins ? (membership.existedMs() ?? Number.POSITIVE_INFINITY) : undefined,
@@ -334,7 +333,7 @@ export function createPassOver(
       const mayBeGone = current && current.writtenAtMs < (directive().lostBeforeMs ?? 0);
       if ((hasHeadArrived(cursor) && !mayBeGone) || streamLeaseRemainingMs(current) > 0)
         return 'expected';
-      if (!hasFilter && !isFilteredAndDerived(stream) && !mayJoinOrHasLoss(cursor))
+      if (!hasFilter && !isFilteredAndDerived(subscription, stream) && !mayJoinOrHasLoss(cursor))
         return 'expected';
       // Deliveries that see the same cursor share one look-up.
       const head = `${epoch} ${cursor.last} ${current?.version}`;

@@ -5,14 +5,20 @@ import { rewindOf } from '../replay/rewind.ts';
 
 // Which messages of streams run in units (protocol 9.5).
 
-/** A message that waits for its batch without a claim must not be taken for missing. */
+/**
+ * Only a claim shows that a stream's next message has arrived. Without one, a message must not wait
+ * long for its batch, and must not be skipped as missing after a crash.
+ */
 export const suitsUnits = ({
   plan,
   commitEvery,
   batches,
+  gaps,
   gapTimeoutMs,
-}: Pick<FifoLayer, 'plan' | 'commitEvery' | 'batches' | 'gapTimeoutMs'>): boolean =>
-  plan.streamAttempts !== 1 && (batches ? 2 * batches.waitMs <= gapTimeoutMs : commitEvery === 1);
+}: Pick<FifoLayer, 'plan' | 'commitEvery' | 'batches' | 'gaps' | 'gapTimeoutMs'>): boolean =>
+  plan.streamAttempts !== 1 &&
+  gaps?.onMissing !== 'skip' &&
+  (batches ? 2 * batches.waitMs <= gapTimeoutMs : commitEvery === 1);
 
 /** Whether a stream is free, and neither a handler nor a command has touched its next message. */
 export const isUntouched = (cursor: Cursor): boolean =>

@@ -114,6 +114,8 @@ export async function runLine(
     isJoining = true;
     const outcome = item.work && units?.runInStream(message, delivery.context, item.work, place);
     started.push({ item, delivery, outcome: outcome ?? notStarted });
+    // A successor that ends without having joined must not keep the batch waiting.
+    if (from > 0) void Promise.resolve(outcome).then(() => isJoining && batches?.hurry(line));
   }
   function takeNext(): void {
     const last = started.at(-1)?.item;

@@ -2,6 +2,7 @@ import { verdictOfError } from '../../core/delivery.ts';
 import { Lease } from '../../core/lease.ts';
 import type { Stored } from '../../core/ports.ts';
 import { streamSourceOf } from '../../core/message.ts';
+import { notStarted } from '../../execution/decide.ts';
 import { longestBatchMs } from '../batch/options.ts';
 import { type Cursor, freed, isSmall, withHeadSource } from '../cursor.ts';
 import { writeCursor } from '../cursor-access.ts';
@@ -26,7 +27,7 @@ export async function runUnit(
 ): Promise<boolean> {
   const { deliveries, batches } = engine;
   let { ticket } = turn;
-  head.hasUsedUnit = true;
+  head.afterUnit = notStarted;
   const running = async () => {
     const stored = turn.before ?? (await createCursor(engine, head, turn));
     if (!stored) return undefined;
@@ -52,6 +53,8 @@ export async function runUnit(
       throw error;
     });
     if (!(lease instanceof Lease)) {
+      // The unit's own transaction may still lock the cursor, so its outcome waits for the next turn.
+      if (!last) head.afterUnit = next.afterUnit;
       for (const { delivery } of end.left) if (delivery !== head) delivery.settle(notRun);
       return last && end;
     }

@@ -143,6 +143,21 @@ describe.each([
     await expect.poll(counts).toEqual({ a1: 1, a3: 1 });
   });
 
+  test('a handler that hangs in a unit is reported', async () => {
+    const { promise: end, resolve } = Promise.withResolvers<void>();
+    const limits = { dedup: { leaseMs: 10_000 }, fifo: { gapTimeoutMs: 1_000 } };
+    const { ptk, publish, calls } = await busyWorker({ ...options, ...limits }, () => end);
+    await publish('a1');
+    await expect
+      .poll(() => ptk.streams.status('orders', 'a'))
+      .toMatchObject({
+        triedMs: expect.toSatisfy((ms: number) => ms >= 1_000),
+        diagnosis: { cause: 'handler-hung', level: 'problem' },
+      })
+      .finally(resolve);
+    expect(calls).toEqual(['a1* #1']);
+  });
+
   test('a successor that another worker parks during a unit runs next', async () => {
     const { promise: end, resolve } = Promise.withResolvers<void>();
     const { publish, calls, counts, cursors, cursorOf } = await busyWorker(options, () => end);

@@ -17,6 +17,7 @@ import { inStream } from '../fifo.ts';
 import { list, millis, raw, type Sql, sql } from '../sql.ts';
 import { type Found, storedOfRow, type Table } from '../table.ts';
 import type { Tables } from '../tables.ts';
+import { withUnitStart } from '../unit-starts.ts';
 import { ownedBy, type Reader, readable } from './reader.ts';
 
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
@@ -67,7 +68,7 @@ export function streamQueries(
       const counter = find(streams, counterId);
       return {
         counter: counter && counterRowOf(counter),
-        cursor: storedOfRow(find(cursors, cursorId)),
+        cursor: await withUnitStart(tables, cursorId, storedOfRow(find(cursors, cursorId))),
       };
     },
     async streamStarts(asked) {
@@ -84,14 +85,17 @@ export function streamQueries(
         FROM unnest(${names('consumer')}, ${names('stream')}) WITH ORDINALITY s (consumer, stream, n),
         LATERAL (SELECT ${parked.fields(false)} ${ofStream} ${byPlace} LIMIT 1) lowest`);
       const byPosition = new Map(rows.map((row) => [Number(row.n) - 1, row]));
+      const found = await Promise.all(
+        ids.map(([, id]) => withUnitStart(tables, id, storedOfRow(find(cursors, id)))),
+      );
       return asked.map(({ stream }, index) => {
-        const [counterId = '', cursorId = ''] = ids[index] ?? [];
+        const [counterId = ''] = ids[index] ?? [];
         const [counter, row] = [find(streams, counterId), byPosition.get(index)];
         const lowest = readable(parked, row);
         return {
           stream,
           counter: counter && counterRowOf(counter),
-          cursor: storedOfRow(find(cursors, cursorId)),
+          cursor: found[index],
           lowest: lowest && postponedRowOf(lowest),
           parked: Number(row?.count ?? 0),
         };
