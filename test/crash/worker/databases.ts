@@ -1,14 +1,13 @@
 import type { Socket } from 'node:net';
 import type { Transaction } from '@google-cloud/firestore';
 import pg from 'pg';
-import type { ConnectOptions } from '../../../src/entry/index.ts';
+import type { ConnectOptions, Delivered } from '../../../src/entry/index.ts';
 import { postgres } from '../../../src/entry/postgres.ts';
 import { closeFirestore } from '../../../src/shared/backends/firestore/open.ts';
 import { firestoreSettings } from '../../../src/shared/backends/firestore/settings.ts';
 import { forEmulator } from '../../../src/shared/backends/google/grpc.ts';
-import type { Delivered } from '../../../src/entry/index.ts';
-import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import { dedupIdOf } from '../../../src/shared/dedup/run.ts';
+import { cursorKeyOf } from '../../../src/shared/fifo/cursor.ts';
 import type { Cut, Deployment } from '../case.ts';
 import type { Journal } from '../journal.ts';
 import { grpcWithSteps, pgClientWithSteps, redisWithSteps } from './clients.ts';

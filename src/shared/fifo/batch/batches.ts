@@ -177,34 +177,34 @@ export function createBatches(
       const endTurn = isSuspect ? executor.takeSuspectTurn(job.holds) : undefined;
       if (typeof endTurn === 'object') return endTurn;
       const isRetry = (job.context.attempt ?? 1) > 1;
-      return new Promise((resolve) => {
-        const entry: Entry = {
-          job,
-          line: gate?.line,
-          isRetry,
-          maxBatch: afterUnit?.maxBatch,
-          isAlone: isSuspect || isRetry || known !== undefined || afterUnit?.maxBatch === 1,
-          outcome: known,
-          isEnded: false,
-          end(outcome) {
-            entry.isEnded = true;
-            if (unit && gate && outcome.kind !== 'done') stop(gate.line);
-            cancelLimit?.();
-            endTurn?.();
-            resolve(outcome);
-            return outcome.kind === 'done' ? undefined : gate?.decided;
-          },
-        };
-        const { maxWaitMs } = job.context;
-        const cancelLimit =
-          maxWaitMs === undefined
-            ? undefined
-            : system.clock.after(maxWaitMs, () => startOrWithdraw(entry));
-        // A message that comes back from a failed call has already waited.
-        const waitMs = afterUnit?.maxBatch || afterUnit?.isMissed ? 0 : limits.waitMs;
-        collector.add(entry, batchWaitMs(job.message, waitMs, system.clock.nowMs()));
-        gate?.onJoined(isSuspect);
-      });
+      const { promise, resolve } = Promise.withResolvers<Outcome>();
+      const entry: Entry = {
+        job,
+        line: gate?.line,
+        isRetry,
+        maxBatch: afterUnit?.maxBatch,
+        isAlone: isSuspect || isRetry || known !== undefined || afterUnit?.maxBatch === 1,
+        outcome: known,
+        isEnded: false,
+        end(outcome) {
+          entry.isEnded = true;
+          if (unit && gate && outcome.kind !== 'done') stop(gate.line);
+          cancelLimit?.();
+          endTurn?.();
+          resolve(outcome);
+          return outcome.kind === 'done' ? undefined : gate?.decided;
+        },
+      };
+      const { maxWaitMs } = job.context;
+      const cancelLimit =
+        maxWaitMs === undefined
+          ? undefined
+          : system.clock.after(maxWaitMs, () => startOrWithdraw(entry));
+      // A message that comes back from a failed call has already waited.
+      const waitMs = afterUnit?.maxBatch || afterUnit?.isMissed ? 0 : limits.waitMs;
+      collector.add(entry, batchWaitMs(job.message, waitMs, system.clock.nowMs()));
+      gate?.onJoined(isSuspect);
+      return promise;
     },
   };
   return {

@@ -1,5 +1,5 @@
-import type { HandlerTransactions, HandlerWrites } from '../../dedup/transactions.ts';
 import type { Version } from '../../core/ports.ts';
+import type { HandlerTransactions, HandlerWrites } from '../../dedup/transactions.ts';
 import type { Cursor } from '../cursor.ts';
 import type { CursorWrite } from '../store.ts';
 

@@ -120,7 +120,7 @@ export async function runLine(
   function takeNext(): void {
     const last = started.at(-1)?.item;
     if (!last || isJoining || line.isStopped) return;
-    if (!isOpen || started.length === batches?.size) return batches?.hurry(line);
+    if (!isOpen || started.length === batches?.size) return void batches?.hurry(line);
     const position = after(last);
     const next = deliveries.take(
       position,

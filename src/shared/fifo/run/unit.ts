@@ -1,7 +1,7 @@
 import { verdictOfError } from '../../core/delivery.ts';
 import { Lease } from '../../core/lease.ts';
-import type { Stored } from '../../core/ports.ts';
 import { streamSourceOf } from '../../core/message.ts';
+import type { Stored } from '../../core/ports.ts';
 import { notStarted } from '../../execution/decide.ts';
 import { longestBatchMs } from '../batch/options.ts';
 import { type Cursor, freed, isSmall, withHeadSource } from '../cursor.ts';
