@@ -110,6 +110,8 @@ interface Lifecycle {
   isReady(): Promise<boolean>;
   /** Makes a call that `close` waits for. @throws SERVICE_UNAVAILABLE after `close` */
   whileOpen<T>(call: () => Promise<T>): Promise<T>;
+  /** How many transactions of handlers the database's pool allows; `undefined` without a pool. */
+  handlerConnections(): Promise<number | undefined>;
   /**
    * Ends the subscriptions, then the calls in flight, then flushes and ends the background work,
    * then the clients.
@@ -305,6 +307,7 @@ export function createRuntime<Transaction>(
     ...context,
     delays,
     whileOpen,
+    handlerConnections: () => whileOpen(async () => (await context.store()).handlerSlots?.capacity),
     subscriptions,
     relayOnce: background.relayOnce,
     releaseDue: () => background.releaseDue(),

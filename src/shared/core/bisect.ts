@@ -4,6 +4,9 @@
  */
 export type BisectStep = 'done' | 'split' | 'stop';
 
+/** The size of the larger half. */
+export const halfOf = (items: readonly unknown[]): number => Math.ceil(items.length / 2);
+
 /**
  * Isolates the items that make a group fail: attempts the whole group, then the halves of every
  * part that asks for a split.
@@ -16,7 +19,7 @@ export async function bisect<Item>(
   const step = await attempt(items);
   if (step !== 'split') return step;
   if (items.length < 2) return 'done';
-  const middle = Math.ceil(items.length / 2);
+  const middle = halfOf(items);
   const halves = [items.slice(0, middle), items.slice(middle)];
   if (order === 'concurrent') await Promise.all(halves.map((half) => bisect(half, attempt, order)));
   else for (const half of halves) if ((await bisect(half, attempt)) === 'stop') return 'stop';

@@ -1,4 +1,4 @@
-import { bisect } from '../../core/bisect.ts';
+import { bisect, halfOf } from '../../core/bisect.ts';
 import { type LayerParts, verdictOfError } from '../../core/delivery.ts';
 import { textOf } from '../../core/errors.ts';
 import type { RunJobs } from '../../dedup/commit.ts';
@@ -93,7 +93,7 @@ export function createBatches(
     // Protection: a batch that fails is split.
     if (outcomes[0]?.needsSplit) {
       executor.report(outcomes[0], 'retry', jobs);
-      leaveUnit(entries, { ...notStarted, maxBatch: Math.ceil(jobs.length / 2) });
+      leaveUnit(entries, { ...notStarted, maxBatch: halfOf(jobs) });
       return 'split';
     }
     const results = entries.map((entry, index) => ({

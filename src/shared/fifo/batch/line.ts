@@ -5,13 +5,13 @@ import { notStarted, outcomeOf } from '../../execution/decide.ts';
 import type { Outcome } from '../../execution/job.ts';
 import { isDiverted } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
+import { longestBatchMs } from '../parking/decide-wait.ts';
 import { commitCursor, planCursorMove } from '../run/commit.ts';
 import type { SequenceDone } from '../run/failures.ts';
 import { type Group, type GroupEnd, isPlaceholder, mayRun, performGroup } from '../run/group.ts';
 import { type RunStream, runStream } from '../run/run.ts';
 import type { StreamItem } from '../stream-item.ts';
 import type { Batches } from './batches.ts';
-import { longestBatchMs } from './options.ts';
 
 type LineParts = {
   readonly layer: FifoLayer;

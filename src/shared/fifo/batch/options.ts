@@ -13,12 +13,6 @@ export const batchShape: Shape<BatchOptions> = {
   waitMs: is.integer(0, 600_000),
 };
 
-/**
- * The next messages of a stream wait in memory for a batch that takes up to this long. After that
- * they are parked.
- */
-export const longestBatchMs = 60_000;
-
 export type BatchLimits = {
   readonly size: number;
   readonly waitMs: number;

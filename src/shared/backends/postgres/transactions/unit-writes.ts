@@ -3,7 +3,7 @@ import type { Version } from '../../../core/ports.ts';
 import type { DedupRecord } from '../../../dedup/decide.ts';
 import { doneInUnit } from '../../../dedup/decide-units.ts';
 import type { UnitWrites } from '../../../dedup/transactions.ts';
-import type { UnitCursor } from '../../../fifo/batch/store.ts';
+import type { UnitCursor } from '../../../fifo/store.ts';
 import type { Command, Statement } from '../connection/driver.ts';
 import { lockTimeoutMs, type Server } from '../server.ts';
 import {

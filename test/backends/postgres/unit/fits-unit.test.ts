@@ -1,7 +1,7 @@
 import { expect, test } from 'vitest';
-import { fitsUnit } from '../../../src/shared/fifo/run/claim.ts';
-import { suitsUnits } from '../../../src/shared/fifo/run/decide-unit.ts';
-import { testMessage } from '../../../src/testing/doubles.ts';
+import { fitsUnit } from '../../../../src/shared/fifo/run/claim.ts';
+import { suitsUnits } from '../../../../src/shared/fifo/run/decide-unit.ts';
+import { testMessage } from '../../../../src/testing/doubles.ts';
 
 test.each([
   ['default settings', true, {}],
