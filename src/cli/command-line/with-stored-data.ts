@@ -29,7 +29,7 @@ export const withStoredData = <T>(
   withRuntime(config, async (runtime) => {
     if (mayLackDatabase(call, config)) return run(runtime);
     // The error of a stopped emulator already names its fix.
-    if (config.emulators.firestore && !config.postgres) await runtime.store();
+    if (config.emulators.firestore && !config.postgres) await operatorOf(runtime).reports();
     const hint = call.name === 'redrive' && !config.postgres ? redriveHint : config.firestoreHint;
     await operatorOf(runtime)
       .names.refuseEmptyDatabase()
