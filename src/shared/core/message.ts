@@ -430,6 +430,8 @@ export const keyHashOf = (key: string): string => hash(key).slice(0, 16);
 /** Firestore's limit for a document id, in bytes (`docs/internals/facts.md` B.8). */
 export const documentIdBytes = 1_500;
 
+const needsNoEscape = /^[A-Za-z\d-]+$/;
+
 /**
  * A name as part of a document id (**wire**): `encodeURIComponent`, with `.`, `~` and `_` encoded
  * too, so that `~` can separate parts and no id is reserved.
@@ -437,6 +439,7 @@ export const documentIdBytes = 1_500;
  */
 export function encodeName(name: string, what: string): string {
   if (name === '') throw malformed(`${what} is empty`);
+  if (needsNoEscape.test(name)) return name;
   if (!name.isWellFormed()) throw malformed(`${what} holds a lone surrogate`);
   return encodeURIComponent(name).replace(
     /[.~_]/g,

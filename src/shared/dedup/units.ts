@@ -42,10 +42,12 @@ export function createUnits({ executor, strategy, records }: KeySteps, lease: Ow
   function jobOf(delivery: KeyDelivery, place: UnitPlace | undefined): KeyJob {
     const { message, context, claim, documentId } = delivery;
     const record = firstClaimOf(claim);
+    const known = { attempt: 1, idempotencyKey: claim.key };
     return {
       message,
       key: claim.key,
-      context: extendContext(context, { attempt: 1, idempotencyKey: claim.key }),
+      // A stream creates a context for each of its messages.
+      context: place ? Object.assign(context, known) : extendContext(context, known),
       holds: claim.execution?.phase ? queuedHolds : startedHolds,
       documentId,
       lease: undefined,

@@ -1,16 +1,29 @@
+import { type DeliveryContext, lazyContext } from '../../core/delivery.ts';
 import type { Stored } from '../../core/ports.ts';
 import type { Line, UnitPlace } from '../../dedup/strategy.ts';
 import { notStarted } from '../../execution/decide.ts';
 import type { Outcome } from '../../execution/job.ts';
+import type { Arrival } from '../arrival.ts';
 import { type Cursor, cursorKeyOf, freed } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import type { LocalDelivery } from '../parking/local-deliveries.ts';
 import type { UnitCursor } from '../store.ts';
 import type { StreamItem } from '../stream-item.ts';
-import { claimRecordOf, fitsUnit, withClockRevision } from './claim.ts';
-import { claimedCursor, type LeaseRequest } from './decide-claim.ts';
+import { claimRecordOf, fitsUnit, type UnitTurn, withClockRevision } from './claim.ts';
+import { claimedCursor } from './decide-claim.ts';
 import { cursorPast } from './decide-commit.ts';
 import { after, identified, mayFollow } from './upcoming.ts';
+
+/** As in a run, the stream counts the attempts, and a replay uses new dedup keys. */
+const contextInStream = (own: DeliveryContext, round: number): DeliveryContext =>
+  lazyContext(() => own.signal, {
+    deliverySource: 'stream',
+    deliveryOrdering: 'stream',
+    scope: own.scope,
+    onStart: own.onStart,
+    waitedUntilMs: own.waitedUntilMs,
+    ...(round > 0 && { round }),
+  });
 
 /** A message of a line, and how its unit has ended. */
 export type Member = StreamItem & { readonly delivery: LocalDelivery; readonly afterUnit: Outcome };
@@ -35,16 +48,11 @@ export async function runLine(
   layer: FifoLayer,
   head: LocalDelivery,
   stored: Stored<Cursor>,
-  request: LeaseRequest,
+  { request, arrival }: UnitTurn,
 ): Promise<LineEnd> {
   const { deliveries, units, batches, clock } = layer;
   const { stream } = head.position;
   const { round, rev: cursorRev } = stored.record;
-  const context = {
-    deliverySource: 'stream',
-    deliveryOrdering: 'stream',
-    ...(round && { round }),
-  } as const;
   const started: {
     item: StreamItem;
     delivery: LocalDelivery;
@@ -57,10 +65,10 @@ export async function runLine(
   let isJoining = false;
 
   // A handler that runs under this claim may have to wait for its connection again.
-  const claimOf = ({ arrival }: StreamItem): Cursor =>
+  const claimOf = (item: StreamItem): Cursor =>
     (progress.claim ??= claimRecordOf(
       layer,
-      claimedCursor(progress.stored.record, arrival, request),
+      claimedCursor(progress.stored.record, item.arrival, request),
       'queued',
     ));
 
@@ -97,13 +105,12 @@ export async function runLine(
       takeNext();
     },
   };
-  function start(delivery: LocalDelivery): void {
+  function start(delivery: LocalDelivery, known?: Arrival): void {
     const { position, message } = delivery;
-    const item = identified(layer, { position, message, delivery, mayBeParked: false });
+    const item = identified(layer, { position, message, delivery, mayBeParked: false }, known);
     const from = started.length;
     const place: UnitPlace = {
       line,
-      context,
       cursorRev,
       onJoined() {
         isJoining = false;
@@ -111,8 +118,9 @@ export async function runLine(
       },
       planMove: (count, isUnrecorded) => planMove(from, count, isUnrecorded),
     };
+    const context = contextInStream(delivery.context, round);
     isJoining = true;
-    const outcome = item.work && units?.runInStream(message, delivery.context, item.work, place);
+    const outcome = item.work && units?.runInStream(message, context, item.work, place);
     started.push({ item, delivery, outcome: outcome ?? notStarted });
     // A successor that ends without having joined must not keep the batch waiting.
     if (from > 0) void Promise.resolve(outcome).then(() => isJoining && batches?.hurry(line));
@@ -131,7 +139,7 @@ export async function runLine(
   }
 
   const unwatch = batches && deliveries.watch(stream, takeNext);
-  start(head);
+  start(head, arrival);
   const members: Member[] = [];
   // The list may grow until its first message has ended.
   for (const { item, delivery, outcome } of started)

@@ -1,6 +1,5 @@
 import { verdictOfError } from '../../core/delivery.ts';
 import { Lease } from '../../core/lease.ts';
-import { streamSourceOf } from '../../core/message.ts';
 import type { Stored } from '../../core/ports.ts';
 import { notStarted } from '../../execution/decide.ts';
 import { type Cursor, freed, isSmall, withHeadSource } from '../cursor.ts';
@@ -31,7 +30,7 @@ export async function runUnit(
   const running = async () => {
     const stored = turn.before ?? (await createCursor(engine, head, turn));
     if (!stored) return undefined;
-    const end = await runLine(engine, head, stored, turn.request).finally(
+    const end = await runLine(engine, head, stored, turn).finally(
       batches && head.activity.moving(longestBatchMs),
     );
     const last = end.done.at(-1);
@@ -77,10 +76,10 @@ const settleAll = (done: readonly Member[]): void => {
 /** A unit needs a row to lock, because nobody else could see a row that it inserts. */
 async function createCursor(
   layer: FifoLayer,
-  { position, message }: LocalDelivery,
-  { cursor, request }: UnitTurn,
+  { position }: LocalDelivery,
+  { cursor, arrival, request }: UnitTurn,
 ): Promise<Stored<Cursor> | undefined> {
-  const record = freed(withHeadSource(cursor, streamSourceOf(message)), request.runId);
+  const record = freed(withHeadSource(cursor, arrival.source), request.runId);
   const put = await writeCursor(layer, position.stream, record, undefined);
   const nowMs = layer.clock.nowMs();
   return put.kind === 'applied'

@@ -24,9 +24,10 @@ export const after = ({ position }: StreamItem): StreamPosition => ({
 export const identified = (
   { dedup }: FifoLayer,
   item: Omit<StreamItem, 'arrival'>,
+  arrival = arrivalOf(item.message, item.position),
 ): StreamItem => ({
   ...item,
-  arrival: arrivalOf(item.message, item.position),
+  arrival,
   work: validWorkOf(item.message, dedup.rules),
 });
 
