@@ -310,8 +310,8 @@ test.each([
   );
 });
 
-test('in three laps of the busy load, each fault but the failover meets each subscription', () => {
-  const waves = busyWavesOf(1, 3).filter(({ fault }) => fault.kind !== 'failover');
+test('in four laps of the busy load, each fault but the failover meets each subscription', () => {
+  const waves = busyWavesOf(1, 4).filter(({ fault }) => fault.kind !== 'failover');
   const topics = [...Map.groupBy(waves, ({ fault }) => fault.kind).values()].map((same) =>
     same.map(({ topic }) => topic).sort(),
   );

@@ -1,4 +1,4 @@
-import { attribute, isTombstone, type Message } from '../../core/message.ts';
+import { attribute, type Message } from '../../core/message.ts';
 import { type Cursor, highestTouchedSequence } from '../cursor.ts';
 import type { FifoLayer } from '../options.ts';
 import { rewindOf } from '../replay/rewind.ts';
@@ -30,5 +30,5 @@ export const isUntouched = (cursor: Cursor): boolean =>
   !rewindOf(cursor);
 
 /** A tombstone and a redriven message may only take up their sequence numbers. */
-export const isOrdinary = (message: Message): boolean =>
-  !isTombstone(message) && !(attribute.formerSequence in message.attributes);
+export const isOrdinary = ({ attributes }: Message): boolean =>
+  !(attribute.tombstone in attributes || attribute.formerSequence in attributes);
