@@ -60,7 +60,7 @@ export const postgresProtections: readonly PostgresProtection[] = [
   },
   {
     name: 'a unit runs only if it has written all its rows',
-    bug: setValue('always'),
+    bug: setValue('sql`count(*) >= 0`'),
     also: alwaysInUnits,
     revealedBy: 'transactional batch',
     breaks: 'repeated',
