@@ -49,6 +49,7 @@ function blindHost({ ports, ...host }: Host): Host {
 export function startWorker(world: World, place: number): Placed {
   const { concurrency, transaction, handlerMs, fault } = world.plan.setup;
   const name = `${'ABC'[place]}${world.workers.filter((one) => one.place === place).length + 1}`;
+  // A worker of the last release reports no waits, so its backlog looks like a fault.
   const machine = world.startMachine(name, 0, false);
   const host = hostIn(world, machine);
   const { toolkit } = openOn(fault === 'overtaken' ? blindHost(host) : host, { relay: false }, {});

@@ -93,7 +93,7 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const strike = strikesOn(stage, workers, (place) => startWorker(world, place));
   for (const one of plan.disasters) time.at(startMs + one.atMs, () => strike(one));
 
-  const host = hostIn(world, stage.startMachine('publisher', 0, false), plan.setup.publisherCallMs);
+  const host = hostIn(world, stage.startMachine('publisher', 0), plan.setup.publisherCallMs);
   const { toolkit } = openOn(host, {}, {});
   const send = (publishing: () => Promise<unknown>) =>
     void publishing().catch((error: unknown) => tell(() => `publish fails: ${error}`));
