@@ -1,4 +1,5 @@
 import type { Toolkit } from '../../../../src/connect/api.ts';
+import type { Delivered } from '../../../../src/entry/index.ts';
 import type { Log } from '../../../../src/shared/core/ports.ts';
 import { pause } from '../../../../src/shared/core/time.ts';
 import type { Machine } from '../../engine/machine.ts';
@@ -6,6 +7,7 @@ import type { Placed } from '../../engine/process-faults.ts';
 import { untilStarted } from '../../fakes/platform.ts';
 import { openOn } from '../../toolkit/connect.ts';
 import { type Host, hostOf } from '../../toolkit/ports.ts';
+import { minute } from '../basic/plan.ts';
 import { subscriptionPath } from '../teams/names.ts';
 import { type Publishing, starvedStream } from './plan.ts';
 import type { World } from './run.ts';
@@ -53,9 +55,10 @@ export function startWorker(world: World, place: number): Placed {
   const machine = world.startMachine(name, 0, false);
   const host = hostIn(world, machine);
   const { toolkit } = openOn(fault === 'overtaken' ? blindHost(host) : host, { relay: false }, {});
-  const handle = async () => {
+  const handle = async ({ publishTimeMs = 0 }: Delivered) => {
     await pause(machine.system.clock, handlerMs);
     world.handledAtMs.push(world.sinceMs());
+    if (world.time.nowMs() - publishTimeMs > minute) world.backlog.endMs = world.sinceMs();
   };
   const options = { topic: 'orders', concurrency, transaction, fifo: { startAt: 1 } };
   void untilStarted(host, 'subscribe', () =>

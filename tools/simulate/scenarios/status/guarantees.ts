@@ -13,10 +13,12 @@ const causes: Readonly<Record<Fault, readonly Cause[]>> = {
 };
 
 /** The time from which every look must report the fault. Only a backlog may hide one. */
-function reportedFromMs({ plan, faultAtMs }: Outcome): number {
+function reportedFromMs({ plan, faultAtMs, backlog }: Outcome): number {
   const { fault } = plan.setup;
   if (fault === 'unpublished') return faultAtMs + 2 * minute;
-  return fault === 'stopped' ? faultAtMs + 7 * minute : plan.troubledMs - 5 * minute;
+  if (fault === 'stopped') return faultAtMs + 7 * minute;
+  // A report covers up to ten minutes, and counts for seven.
+  return Math.max(faultAtMs, backlog.endMs) + 17 * minute;
 }
 
 export const promises: readonly SimulatedPromise<Outcome>[] = [

@@ -23,9 +23,12 @@ export interface World extends Stage {
   /** Includes those that have ended. */
   readonly workers: readonly Placed[];
   readonly handledAtMs: number[];
+  /** When the last message was handled that had waited for over a minute. */
+  readonly backlog: { endMs: number };
 }
 
-export interface Outcome extends Pick<World, 'plan' | 'story' | 'misfortunes' | 'handledAtMs'> {
+export interface Outcome
+  extends Pick<World, 'plan' | 'story' | 'misfortunes' | 'handledAtMs' | 'backlog'> {
   readonly accepted: { readonly size: number };
   readonly machines: readonly Machine[];
   readonly looks: readonly Look[];
@@ -76,7 +79,16 @@ export async function simulate(plan: Plan, isTold = false): Promise<Outcome> {
   const queue = createQueue({ time, dice: diceOf('queue'), trouble, releasers: () => [] });
   const workers: Placed[] = [];
   const publisher = slowPublisher(stage, plan, broker);
-  const world: World = { ...stage, plan, broker, publisher, queue, workers, handledAtMs: [] };
+  const world: World = {
+    ...stage,
+    plan,
+    broker,
+    publisher,
+    queue,
+    workers,
+    handledAtMs: [],
+    backlog: { endMs: 0 },
+  };
   const order = diceOf('order of the backlog');
   broker.subscribe({
     topic: topicPath('orders'),
