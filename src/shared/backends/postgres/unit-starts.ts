@@ -19,8 +19,10 @@ export async function withUnitStart(
   const { epoch, started: seq } = cursor.record;
   const scope = cursorKey.slice(0, cursorKey.indexOf('~') + 1);
   const stream = JSON.stringify(publishedNameOf(streamInId(cursorKey) ?? ''));
+  // Only the index of long runs may serve this. `starts_with` would read the scope's every key.
   const runs = await dedup.select(
-    sql`t.renewed_at IS NOT NULL AND starts_with(t.id, ${scope}) AND strpos(t.record, ${`"stream":${stream}`}) > 0`,
+    sql`t.renewed_at IS NOT NULL AND strpos(t.id, ${scope}) = 1 AND strpos(t.record, ${`"stream":${stream}`}) > 0
+      ORDER BY t.renewed_at`,
   );
   const note = runs
     .map(runOfNote)
