@@ -31,9 +31,10 @@ export async function fill(
     kind: string,
     count: number,
     columns: Readonly<Record<string, string>>,
+    idPrefix = '',
   ) =>
     pool.query(`INSERT INTO ${schema}.${table} (id, version, created_at, written_at, record, ${Object.keys(columns).join(', ')})
-      SELECT md5('${kind}' || n) || md5(n::text), gen_random_uuid(), now(), now(), json_build_object('v', 1, 'filler', repeat('x', 300)),
+      SELECT '${idPrefix}' || md5('${kind}' || n) || md5(n::text), gen_random_uuid(), now(), now(), json_build_object('v', 1, 'filler', repeat('x', 300)),
       ${Object.values(columns).join(', ')} FROM generate_series(1, ${count}) n`);
   const dueAt = `date_trunc('second', now()) ${isDue ? '-' : '+'} interval '30 days' + n * interval '1 ms'`;
   const expiresAt = `now() + CASE WHEN ${isDue} AND n % 2 = 0 THEN interval '-1 day' ELSE interval '8 days' END`;
@@ -44,7 +45,7 @@ export async function fill(
   const place = (stream: string) => ({ stream, epoch: '1', seq: 'n' });
   const spread = (one: string) => `CASE WHEN n % 4 < 2 THEN '${one}' ELSE 'other-' || n % 1000 END`;
 
-  await insert('dedup', 'done', finished, { expires_at: expiresAt });
+  await insert('dedup', 'done', finished, { expires_at: expiresAt }, `${consumers[0]}~`);
   const published = { state: "'published'", key_hash: keyHash, expires_at: expiresAt };
   await insert('outbox', 'published', finished, { ...published, ...place(spread('stream-0')) });
   await insert('delays', 'fired', finished, { ...published, state: "'fired'", due_at: 'now()' });

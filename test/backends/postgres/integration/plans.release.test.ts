@@ -52,6 +52,11 @@ async function recordedTraffic() {
   await ptk.delays.cancel('unknown');
   await ptk.delays.reschedule('first', { delayMs: 0 });
   await ptk.settled();
+  // A locked cursor looks like a unit, whose start the status searches for.
+  const { client, rollback } = await begun();
+  await client.query(`select from ${schema}.cursors for update`);
+  const status = await ptk.streams.status('inbox', 'stream-1').finally(rollback);
+  expect(status.state).toBe('held');
   await ptk.close();
   return {
     schema,
