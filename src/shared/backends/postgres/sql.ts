@@ -1,7 +1,7 @@
 import type { Row, Statement } from './connection/driver.ts';
 
 /** A parameter with a `name` gets its value when its template is filled. */
-type Parameter = { readonly value: string | null; readonly name?: string };
+type Parameter = { readonly value: string | null; readonly name?: readonly [string, string] };
 
 /** Part of a statement. `parts` holds SQL text, parameters and nested parts. */
 export type Sql = {
@@ -93,17 +93,21 @@ export function statementOf(statement: Sql): Statement {
   return statement.isPrepared ? { text, values, isPrepared: true } : { text, values };
 }
 
-export type NamedValues = Readonly<Record<string, string | null>>;
+type NamedRows = Readonly<Record<string, Readonly<Record<string, string | null>> | undefined>>;
 
-/** A text parameter of a template. */
-export const named = (name: string): Sql => ({ parts: [{ value: null, name }, '::text'] });
+/** A text parameter of a template: the name of a row, and that of its column. */
+export const named = (...name: [string, string]): Sql => ({
+  parts: [{ value: null, name }, '::text'],
+});
 
 /** Builds the text of a prepared statement once. @returns a function that fills in its named values */
-export function templateOf(statement: Sql): (values: NamedValues) => Statement {
+export function templateOf(statement: Sql): (rows: NamedRows) => Statement {
   const { text, parameters } = flatten(statement);
-  return (values) => ({
+  return (rows) => ({
     text,
-    values: parameters.map(({ name, value }) => (name ? (values[name] ?? null) : value)),
+    values: parameters.map(({ name, value }) =>
+      name ? (rows[name[0]]?.[name[1]] ?? null) : value,
+    ),
     isPrepared: true,
   });
 }

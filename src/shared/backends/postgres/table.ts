@@ -9,6 +9,7 @@ import { durably } from './connection/durability.ts';
 import { nameIn, storedName } from './decide.ts';
 import type { Server } from './server.ts';
 import {
+  always,
   joined,
   lines,
   list,
@@ -51,6 +52,9 @@ export type Write<R> = {
   readonly keepMs: number | 'forever';
   readonly expected?: Version | undefined;
 };
+
+/** `named`: in a template, the one row that has the table's name. See `valuesOf`. */
+export type Writes<R> = readonly Write<R>[] | 'named';
 
 /**
  * What an insert does to a record that exists. `extend` replaces it, and keeps the later expiry.
@@ -109,6 +113,7 @@ export function createTable<R>(
 
   /** The values of `givenNames`, for one row. */
   const valuesOf = ({ id, record, keepMs, expected }: Write<R>) => {
+    if (isCounted) server.changes.countWrite();
     const { json, body } = codec ? { json: codec.jsonOf(record), body: null } : encode(record);
     const values: Record<string, string | null> = {
       id: storedName(id),
@@ -126,8 +131,8 @@ export function createTable<R>(
   const oneRow = (parameterOf: (column: string) => Sql) =>
     sql`(SELECT ${joined(givenNames.map(parameterOf))})`;
 
-  const rowsOf = (writes: readonly Write<R>[]): Sql => {
-    if (isCounted) server.changes.countWrite();
+  const rowsOf = (writes: Writes<R>): Sql => {
+    if (writes === 'named') return oneRow((column) => named(tableName, column));
     const rows = writes.map(valuesOf);
     if (rows.length === 1) return oneRow((column) => sql`${rows[0]?.[column] ?? null}`);
     const arrayOf = (column: string) =>
@@ -153,15 +158,6 @@ export function createTable<R>(
     extend: `ON CONFLICT (id) ${replacing.replace('excluded.expires_at', 'greatest(t.expires_at, excluded.expires_at)')}`,
     skip: `ON CONFLICT (id) ${isLocked ? `${replacing} WHERE t.record IS NULL` : 'DO NOTHING'}`,
   };
-
-  const insertOf = (
-    { from, values, now }: ReturnType<typeof given>,
-    onConflict: OnConflict,
-    condition: Sql,
-    order = '',
-  ): Sql => sql`INSERT INTO ${name} AS t (id, created_at, ${writtenNames})
-        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} AND ${durably} ${raw(order)}
-        ${raw(conflictClauses[onConflict])} RETURNING t.id`;
 
   /**
    * `RowLocks`: a locked record counts as just written. The result is null if it needs `lockedAs`.
@@ -246,26 +242,21 @@ export function createTable<R>(
     },
 
     /** Rows are inserted in the order of their ids, so that two statements do not deadlock. */
-    insert(
-      writes: readonly Write<R>[],
-      version: Version,
-      onConflict: OnConflict,
-      condition: Sql,
-    ): Sql {
-      const order = writes.length > 1 ? 'ORDER BY r.id COLLATE "C"' : '';
-      return insertOf(given(rowsOf(writes), version), onConflict, condition, order);
+    insert(writes: Writes<R>, version: Sql | Version, onConflict: OnConflict, condition: Sql): Sql {
+      const { from, values, now } = given(rowsOf(writes), version);
+      const order = writes !== 'named' && writes.length > 1 ? 'ORDER BY r.id COLLATE "C"' : '';
+      return sql`INSERT INTO ${name} AS t (id, created_at, ${writtenNames})
+        SELECT r.id, ${now}, ${joined(values)} FROM ${from} WHERE ${condition} AND ${durably} ${raw(order)}
+        ${raw(conflictClauses[onConflict])} RETURNING t.id`;
     },
-
-    /** `insert` for a template, which gets `valuesOf` a write, and a `version`. */
-    insertNamed: (onConflict: OnConflict, condition: Sql): Sql =>
-      insertOf(given(oneRow(named), named('version')), onConflict, condition),
     valuesOf,
 
     /** Writes the rows that still have their expected version. */
-    update(writes: readonly Write<R>[], version: Version, condition: Sql): Sql {
+    update(writes: Writes<R>, version: Sql | Version, condition: Sql): Sql {
       const { from, values } = given(rowsOf(writes), version);
+      const ids = writes === 'named' ? always : hasId(writes.map(({ id }) => id));
       return sql`UPDATE ${name} t SET (${writtenNames}) = ROW(${joined(values)}) FROM ${from}
-        WHERE ${hasId(writes.map(({ id }) => id))} AND t.id = r.id AND t.version::text = r.expected AND ${condition} AND ${durably} RETURNING t.id`;
+        WHERE ${ids} AND t.id = r.id AND t.version::text = r.expected AND ${condition} AND ${durably} RETURNING t.id`;
     },
 
     remove(ids: readonly string[], condition: Sql): Sql {

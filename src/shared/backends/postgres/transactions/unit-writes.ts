@@ -5,6 +5,7 @@ import { doneInUnit } from '../../../dedup/decide-units.ts';
 import type { UnitWrites } from '../../../dedup/transactions.ts';
 import type { UnitCursor } from '../../../fifo/store.ts';
 import type { Command, Statement } from '../connection/driver.ts';
+import { storedName } from '../decide.ts';
 import { lockTimeoutMs, type Server } from '../server.ts';
 import {
   always,
@@ -17,7 +18,7 @@ import {
   statementOf,
   templateOf,
 } from '../sql.ts';
-import { hasId, newVersion, type Write } from '../table.ts';
+import { newVersion, type Write } from '../table.ts';
 import type { Tables } from '../tables.ts';
 import { commitStatement, type Marks } from './commit-writes.ts';
 import { releaseSavepoint } from './handler-attempt.ts';
@@ -29,8 +30,8 @@ import { releaseSavepoint } from './handler-attempt.ts';
 const rewriteAfterMs = 1_000;
 
 /** The lock by which a single message finds a running duplicate without a wait. */
-const tryLock = (lock: Sql | string): Sql =>
-  sql`pg_try_advisory_xact_lock(hashtextextended(${lock}, 0))`;
+const tryLock = (lock: Sql): Sql =>
+  sql`(SELECT pg_try_advisory_xact_lock(hashtextextended(${lock}, 0)))`;
 
 // The server has no room for an advisory lock on each key of a batch, so a timeout ends the wait.
 const isImpatient = raw(
@@ -52,11 +53,30 @@ export interface UnitStatements {
 
 export function createUnitWrites({ settings, clock, system }: Server, tables: Tables) {
   const { dedup, cursors } = tables;
-  const lockOf = (documentId: string) => JSON.stringify([settings.schema, documentId]);
-  const templateFor = (limits: string) =>
-    templateOf(sql`WITH put AS (${dedup.insertNamed('skip', tryLock(named('lock')))})
-        SELECT 'true' AS is_locked, ${raw(limits)} AS limits FROM put`);
-  const knownTemplateFor = memoized(templateFor);
+
+  /** What follows `WITH`: the writes, and a query that compares the number of their rows with `count`. */
+  function counted(writes: readonly Sql[], count: number, fields: string) {
+    const queries = joined(writes.map((write, n) => sql`${raw(`put${n}`)} AS (${write})`));
+    const written = raw(writes.map((_, n) => `TABLE put${n}`).join(' UNION ALL '));
+    // Protection: a unit runs only if it has written all its rows.
+    const isLocked = sql`count(*) = ${count}`;
+    return sql`${queries} SELECT (${isLocked})::text AS is_locked, ${raw(fields)} FROM (${written}) put`;
+  }
+
+  /** @param rows what the message writes: its key, its cursor or both */
+  function templateFor(rows: 'key' | 'cursor' | 'both', limits: string) {
+    const [version, mayWrite] = [named('unit', 'version'), tryLock(named('unit', 'lock'))];
+    const isAbsent = sql`NOT EXISTS (SELECT FROM ${dedup.name} t WHERE t.id = ${named('unit', 'id')})`;
+    const mayMove = rows === 'both' ? mayWrite : sql`${mayWrite} AND ${isAbsent}`;
+    const writes = [
+      ...(rows === 'cursor' ? [] : [dedup.insert('named', version, 'skip', mayWrite)]),
+      ...(rows === 'key' ? [] : [cursors.update('named', version, mayMove)]),
+    ];
+    return templateOf(sql`WITH ${counted(writes, writes.length, `${limits} AS limits`)}`);
+  }
+  const knownTemplatesFor = memoized((limits: string) =>
+    memoized((rows: Parameters<typeof templateFor>[0]) => templateFor(rows, limits)),
+  );
 
   function openingOf(
     { keys, moves, isBatch }: UnitWrites<UnitCursor>,
@@ -64,36 +84,33 @@ export function createUnitWrites({ settings, clock, system }: Server, tables: Ta
     version: Version,
     limits: string,
   ): Statement {
-    const id = keys[0]?.documentId ?? '';
-    if (!isBatch && records[0] && moves.length === 0) {
-      // A simulated time is part of the template.
-      const fill = (clock.isSimulated() ? templateFor : knownTemplateFor)(limits);
-      return fill(Object.assign(dedup.valuesOf(records[0]), { version, lock: lockOf(id) }));
-    }
-    const mayWrite = isBatch ? isImpatient : sql`(SELECT ${tryLock(lockOf(id))})`;
-    const mayMove = records[0]
-      ? mayWrite
-      : sql`${mayWrite} AND NOT EXISTS (SELECT FROM ${dedup.name} t WHERE ${hasId([id])})`;
     const moved = moves.map(({ key: id, final: record, expected }) => ({
       id,
       record,
       expected,
       keepMs: 'forever' as const,
     }));
+    if (!isBatch) {
+      const [id, [record], [move]] = [keys[0]?.documentId ?? '', records, moved];
+      const rows = record && move ? 'both' : record ? 'key' : 'cursor';
+      // A simulated time is part of the template.
+      const fill = clock.isSimulated()
+        ? templateFor(rows, limits)
+        : knownTemplatesFor(limits)(rows);
+      return fill({
+        unit: { version, id: storedName(id), lock: JSON.stringify([settings.schema, id]) },
+        dedup: record && dedup.valuesOf(record),
+        cursors: move && cursors.valuesOf(move),
+      });
+    }
     const writes = [
-      ...(records[0] ? [dedup.insert(records, version, 'skip', mayWrite)] : []),
-      ...(moved[0] ? [cursors.update(moved, version, mayMove)] : []),
+      dedup.insert(records, version, 'skip', isImpatient),
+      ...(moved[0] ? [cursors.update(moved, version, isImpatient)] : []),
     ];
-    const queries = joined(writes.map((write, n) => sql`${raw(`put${n}`)} AS (${write})`));
-    const written = raw(writes.map((_, n) => `TABLE put${n}`).join(' UNION ALL '));
-    // Protection: a unit runs only if it has written all its rows.
-    const isLocked = sql`count(*) = ${records.length + moved.length}`;
-    const fields = sql`(${isLocked})::text AS is_locked, ${raw(limits)} AS limits`;
-    if (!isBatch)
-      return statementOf(prepared(sql`WITH ${queries} SELECT ${fields} FROM (${written}) put`));
     // The handler gets the earlier timeout back.
-    const opening = sql`WITH earlier AS MATERIALIZED (SELECT current_setting('lock_timeout') AS timeout), ${queries}
-      SELECT ${fields}, set_config('lock_timeout', (SELECT timeout FROM earlier), true) AS timeout FROM (${written}) put`;
+    const fields = `${limits} AS limits, set_config('lock_timeout', (SELECT timeout FROM earlier), true) AS timeout`;
+    const opening = sql`WITH earlier AS MATERIALIZED (SELECT current_setting('lock_timeout') AS timeout),
+      ${counted(writes, records.length + moved.length, fields)}`;
     return { ...statementOf(prepared(opening)), mayFail: true };
   }
 
