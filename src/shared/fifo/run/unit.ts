@@ -95,9 +95,12 @@ async function finish(engine: StreamEngine, { done, stored }: LineEnd): Promise<
   settleAll(done.slice(0, -1));
   if (isSmall(stored.record)) engine.deliveries.cacheCursor(position.stream, stored);
   wakeNext(engine, position);
+  await engine.gatherChecks?.();
   const mayHaveWork =
     engine.passOver?.isLikely(stored.record) ||
     (await engine.store.isParked?.(after(last)).catch(() => true)) !== false;
-  if (mayHaveWork) void drain(engine, { delivery, verdict: afterUnit.verdict });
-  else delivery.settle(afterUnit.verdict);
+  if (mayHaveWork) return void drain(engine, { delivery, verdict: afterUnit.verdict });
+  delivery.settle(afterUnit.verdict);
+  // A successor that has arrived during the check waits behind this delivery.
+  wakeNext(engine, position);
 }
