@@ -101,8 +101,8 @@ export function inputBy(
     // A sink may forward a retried dead letter, and the next consumer has passed its sequence number.
     const isUnnumbered = config.preset.isFunction && isRetriedLetter;
     const { attributes } = isUnnumbered ? withoutSequence(message) : message;
-    const deliveryAttempt =
-      message.deliveryAttempt ?? (followsPolicy && !isRetriedLetter ? context.attempt : undefined);
+    const attempt = followsPolicy && !isRetriedLetter ? (context.attempt ?? 1) : undefined;
+    const deliveryAttempt = message.deliveryAttempt ?? attempt;
     const input = toDelivered(copyOf({ ...message, attributes, deliveryAttempt }), key);
     return schema ? withValue(schema, input) : input;
   };

@@ -105,7 +105,7 @@ export function otelTracing(projectId: string, log: Log): Tracing {
         : linkTo(message);
       const about = isBatched
         ? { 'messaging.batch.message_count': jobs.length }
-        : aboutReceived(message, context.attempt);
+        : aboutReceived(message, context.attempt ?? 1);
       // Never use the active context: it is that of the push request, or of the `subscribe` call.
       const parent =
         links[0] && !isBatched

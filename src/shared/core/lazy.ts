@@ -34,7 +34,7 @@ export function memoized<Given extends readonly (string | number)[], T>(
 ): (...given: Given) => T {
   const known = new Map<unknown, T>();
   return (...given) => {
-    const key = given.length === 1 ? given[0] : JSON.stringify(given);
+    const key = given.length <= 1 ? given[0] : JSON.stringify(given);
     if (!known.has(key)) known.set(key, find(...given));
     return known.get(key) as T;
   };

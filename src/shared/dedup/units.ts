@@ -1,4 +1,4 @@
-import { type DeliveryContext, extendContext } from '../core/delivery.ts';
+import type { DeliveryContext } from '../core/delivery.ts';
 import type { Message } from '../core/message.ts';
 import { getWithRetries } from '../core/records.ts';
 import { notStarted } from '../execution/decide.ts';
@@ -42,12 +42,11 @@ export function createUnits({ executor, strategy, records }: KeySteps, lease: Ow
   function jobOf(delivery: KeyDelivery, place: UnitPlace | undefined): KeyJob {
     const { message, context, claim, documentId } = delivery;
     const record = firstClaimOf(claim);
-    const known = { attempt: 1, idempotencyKey: claim.key };
     return {
       message,
       key: claim.key,
-      // A stream creates a context for each of its messages.
-      context: place ? Object.assign(context, known) : extendContext(context, known),
+      // A copy would be costly, and a later claim sets its own key and fence.
+      context: Object.assign(context, { idempotencyKey: claim.key }),
       holds: claim.execution?.phase ? queuedHolds : startedHolds,
       documentId,
       lease: undefined,

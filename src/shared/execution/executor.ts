@@ -268,7 +268,8 @@ export function createExecutor(
 
     const result = await withDeadline(jobs, permit, async (signal) => {
       const context: Context = Object.assign(
-        isBatched ? lazyContext(signal, { attempt }) : handlerContextOf(first.context, signal),
+        isBatched ? lazyContext(signal) : handlerContextOf(first.context, signal),
+        { attempt },
         isBatched && {
           idempotencyKeyOf: (message: Message) => jobOf(message, keyUsage).context.idempotencyKey,
         },
@@ -418,7 +419,7 @@ export function createExecutor(
       ...logIdsOf(message),
       stream,
       seq,
-      attempt: context.attempt,
+      attempt: context.attempt ?? 1,
       next,
       ...about,
     };

@@ -53,7 +53,7 @@ export type PulledDelivery = {
 export type DeliveryParts = {
   createSlot(): Slot;
   slotSharingOf(slot: Slot, message: Message): SlotSharing;
-  readonly subscription: { readonly name: string };
+  subscriptionName(): string;
   readonly clock: Clock;
   /** May be infinite. */
   readonly maxExtensionMs: number;
@@ -119,7 +119,7 @@ export function pulledDelivery(received: PubsubMessage, parts: DeliveryParts): P
     const answer = await received.ackWithResponse();
     if (answer !== 'SUCCESS') throw new Error(`the client answered ${answer}`);
   };
-  const message = messageOf(received, parts.subscription.name);
+  const message = messageOf(received, parts.subscriptionName());
   const slot = parts.createSlot();
   const delivery: PulledDelivery = {
     message,
