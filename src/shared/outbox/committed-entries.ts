@@ -34,9 +34,9 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
   const { streams, denials, log } = parts;
   const { clock } = parts.system;
   const relayStream = createStreamRelay({ ...parts, earlyMs: clockErrorMs });
-  const admitted = createTurnSlots(parts);
   const stopping = new AbortController();
   const { signal } = stopping;
+  const admitted = createTurnSlots(parts, signal);
   const running = new Set<Promise<void>>();
   const endsOfWaits = new Set<() => void>();
 

@@ -1,5 +1,6 @@
-import { forEachConcurrently } from '../core/time.ts';
+import { forEachConcurrently, waitAtMost } from '../core/time.ts';
 import { createLimiter } from './limiter.ts';
+import { slowMs } from './publishing.ts';
 import { entriesAtOnce, streamsAtOnce, type TurnParts } from './relay-turns.ts';
 import { sharesCalls } from './store.ts';
 
@@ -10,13 +11,15 @@ const mostTurnsOf = ({ streams }: TurnParts) => (sharesCalls(streams) ? 100 : st
  * of `streamsAtOnce` slots. Among more turns than that, a stream whose page is small goes without
  * one, so that many streams share each store call.
  */
-export function createTurnSlots(parts: TurnParts) {
+export function createTurnSlots(parts: TurnParts, signal: AbortSignal) {
   const { streams, system, storeTimeoutMs } = parts;
   const limited = createLimiter(system.clock, mostTurnsOf(parts), storeTimeoutMs);
   const inSlot = createLimiter(system.clock, streamsAtOnce, storeTimeoutMs);
   let turns = 0;
-  const isSmall = (stream: string) =>
-    stream !== '' && streams.isPageSmall?.(stream, entriesAtOnce).catch(() => false);
+  const isSmall = (stream: string) => {
+    const asking = stream !== '' && !signal.aborted && streams.isPageSmall?.(stream, entriesAtOnce);
+    return asking && waitAtMost(system.clock, slowMs, asking);
+  };
 
   return <T>(stream: string, turn: () => Promise<T>): Promise<T> =>
     limited(async () => {
@@ -38,7 +41,7 @@ export function forEachStream(
   turn: (stream: string, isNext: boolean) => Promise<void>,
   signal: AbortSignal,
 ): Promise<void> {
-  const admitted = createTurnSlots(parts);
+  const admitted = createTurnSlots(parts, signal);
   const waiting = new Set<string>();
   const start = async (stream: string) => {
     const [next] = waiting;
