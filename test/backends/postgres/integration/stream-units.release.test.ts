@@ -237,6 +237,14 @@ test('the fence grows along a stream, from a unit that fails to its retry, and b
   expect(fences).toEqual([...new Set(fences)].toSorted((a, b) => a - b));
 });
 
+test('a message whose unit was cut off runs under a claim, and so gets a higher fence', async () => {
+  const { ptk, publish, calls, rows, schema } = await busyWorker({});
+  await publish('a1').then(() => ptk.settled());
+  await rows(`begin; update ${schema}.cursors set version = gen_random_uuid(); rollback`);
+  for (const key of ['a2', 'a3']) await publish(key).then(() => ptk.settled());
+  expect(calls).toEqual(['a1* #1', 'a2 #1', 'a3* #1']);
+});
+
 test.each([
   [10, 4],
   [4, 3],

@@ -33,6 +33,12 @@ const rewriteAfterMs = 1_000;
 const tryLock = (lock: Sql): Sql =>
   sql`(SELECT pg_try_advisory_xact_lock(hashtextextended(${lock}, 0)))`;
 
+/**
+ * A cursor keeps the id of a write that was rolled back. A second unit on that revision would repeat
+ * the fence of the first.
+ */
+const hasHadNoUnit = raw("t.xmax::text IN ('0', t.xmin::text)");
+
 // The server has no room for an advisory lock on each key of a batch, so a timeout ends the wait.
 const isImpatient = raw(
   `(SELECT set_config('lock_timeout', '${lockTimeoutMs}', true) FROM earlier) IS NOT NULL`,
@@ -67,7 +73,7 @@ export function createUnitWrites({ settings, clock, system }: Server, tables: Ta
   function templateFor(rows: 'key' | 'cursor' | 'both', limits: string) {
     const [version, mayWrite] = [named('unit', 'version'), tryLock(named('unit', 'lock'))];
     const isAbsent = sql`NOT EXISTS (SELECT FROM ${dedup.name} t WHERE t.id = ${named('unit', 'id')})`;
-    const mayMove = rows === 'both' ? mayWrite : sql`${mayWrite} AND ${isAbsent}`;
+    const mayMove = sql`${mayWrite} AND ${hasHadNoUnit} AND ${rows === 'both' ? always : isAbsent}`;
     const writes = [
       ...(rows === 'cursor' ? [] : [dedup.insert('named', version, 'skip', mayWrite)]),
       ...(rows === 'key' ? [] : [cursors.update('named', version, mayMove)]),
