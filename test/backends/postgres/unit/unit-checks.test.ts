@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { gatheringChecks } from '../../../src/shared/fifo/run/unit-checks.ts';
-import { manualSystem } from '../../support/time/manual-system.ts';
+import { gatheringChecks } from '../../../../src/shared/fifo/run/unit-checks.ts';
+import { manualSystem } from '../../../support/time/manual-system.ts';
 
 function gathering(queued: number) {
   const { clock, time } = manualSystem();
