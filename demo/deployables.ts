@@ -19,8 +19,8 @@ export type DeployablesPlan = {
   /** The folder that `npm run build` has filled. */
   readonly dist: string;
   readonly urls: Urls;
-  readonly environmentOf: (name: DeployableName) => Readonly<Record<string, string>>;
-  readonly onLog: (entry: LogEntry, name: DeployableName) => void;
+  readonly env: Readonly<Record<string, string>>;
+  readonly onLog: (entry: LogEntry) => void;
 };
 
 export type Deployables = {
@@ -42,12 +42,12 @@ export async function freeUrls(): Promise<Urls> {
 export async function startDeployables({
   dist,
   urls,
-  environmentOf,
+  env,
   onLog,
 }: DeployablesPlan): Promise<Deployables> {
   const portOf = (name: DeployableName) => new URL(urls[name]).port;
-  const onLineOf = (name: DeployableName) => (line: string) => {
-    if (line.startsWith('{')) onLog(JSON.parse(line), name);
+  const onLine = (line: string) => {
+    if (line.startsWith('{')) onLog(JSON.parse(line));
   };
   const framework = join(
     dirname(createRequire(import.meta.url).resolve('@google-cloud/functions-framework')),
@@ -59,9 +59,9 @@ export async function startDeployables({
       script: framework,
       args: [`--target=${name}`, `--port=${portOf(name)}`],
       cwd: join(dist, 'deploy/functions'),
-      env: { ...environmentOf(name), FUNCTION_TARGET: name },
+      env: { ...env, FUNCTION_TARGET: name },
       untilReady: () => untilAnswers(`${urls[name]}/`),
-      onLine: onLineOf(name),
+      onLine,
     });
   const [fifo, ...others] = await Promise.all([
     startFunction('fifo'),
@@ -70,9 +70,9 @@ export async function startDeployables({
     runUntilUp({
       name: 'appengine',
       script: join(dist, 'deploy/appengine/app.mjs'),
-      env: { ...environmentOf('appengine'), PORT: portOf('appengine') },
+      env: { ...env, PORT: portOf('appengine') },
       untilReady: () => untilAnswers(`${urls.appengine}/healthz`),
-      onLine: onLineOf('appengine'),
+      onLine,
     }),
   ]);
   return {

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import type { FaultRule } from '../src/emulator/core/faults.ts';
 import { modeVariables } from '../src/emulator/mode.ts';
 import { startGoogleEmulator } from '../tools/scripts/servers/google-emulators.ts';
-import { type Running, run } from '../tools/scripts/servers/processes.ts';
+import { run } from '../tools/scripts/servers/processes.ts';
 
 /** Pub/Sub, Firestore and Cloud Tasks for the processes of the demo. */
 export type Emulators = {
@@ -92,10 +92,7 @@ async function startEmbedded({
   return { ...running, addresses };
 }
 
-async function startGoogles(): Promise<{
-  addresses: Readonly<Record<string, string>>;
-  running: readonly Running[];
-}> {
+async function startGoogles() {
   const [pubsub, firestore] = await Promise.all([
     startGoogleEmulator('pubsub'),
     startGoogleEmulator('firestore'),

@@ -101,7 +101,7 @@ export async function startStack({
   const deployables = await startDeployables({
     dist,
     urls,
-    environmentOf: () => shared,
+    env: shared,
     onLog(entry) {
       lastLineAtMs = performance.now();
       onLog(entry);

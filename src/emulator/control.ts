@@ -44,7 +44,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
   'POST /unfinished': async ({ emulator, body }) => {
     const { project, subscriptions } = ((await body()) ?? {}) as Readonly<Record<string, unknown>>;
     if (typeof project !== 'string') return refused('project must be a project id');
-    if (!(Array.isArray(subscriptions) && subscriptions.every((name) => typeof name === 'string')))
+    if (!isNames(subscriptions))
       return refused('subscriptions must be a list of full subscription names');
     // Under manual time, due timers do not run by themselves, so run them first.
     if (isManual(emulator.time)) await emulator.time.settled();
@@ -54,12 +54,7 @@ const routes: Record<string, (asked: Asked) => Answer | Promise<Answer>> = {
     const given = await body();
     const url = processUrl(given);
     const { queues, service, database, standby = false, renew } = given as Record<string, unknown>;
-    if (
-      !(
-        queues === undefined ||
-        (Array.isArray(queues) && queues.every((queue) => typeof queue === 'string'))
-      )
-    )
+    if (!(queues === undefined || isNames(queues)))
       return refused('queues must be a list of full queue names');
     if (!(service === undefined || typeof service === 'string'))
       return refused('service must be a string');
@@ -104,6 +99,9 @@ function processUrl(body: unknown): string {
     );
   return String(url);
 }
+
+const isNames = (value: unknown): value is string[] =>
+  Array.isArray(value) && value.every((name) => typeof name === 'string');
 
 const ok = (body: unknown): Answer => ({ status: 200, body });
 const refused = (reason: string): Answer => ({ status: 400, body: reason });

@@ -160,13 +160,9 @@ export async function startEmulator<T extends Time = Time>(
     for (const definition of definitions) await ifStrict(accounts).define(definition);
     const front =
       appEngineUrl === undefined ? undefined : await createAppEngineFront({ target: appEngineUrl });
-    const {
-      promise: closed,
-      resolve: noteClosed,
-      reject: noteFailure,
-    } = Promise.withResolvers<void>();
+    const closed = Promise.withResolvers<void>();
     // The caller of `close()` gets the same error, so this rejection needs no handler.
-    closed.catch(() => {});
+    closed.promise.catch(() => {});
     let closing: Promise<void> | undefined;
     running = {
       env: envOf(addresses),
@@ -190,10 +186,10 @@ export async function startEmulator<T extends Time = Time>(
         }
         await journal.saved();
       },
-      closed,
+      closed: closed.promise,
       close() {
         closing ??= Promise.all([stop(), front?.close()]).then(() => {});
-        closing.then(noteClosed, noteFailure);
+        closing.then(closed.resolve, closed.reject);
         return closing;
       },
     };

@@ -51,9 +51,10 @@ export function memoryFifoStore(
 ): FifoStore {
   const keyOf = ({ consumer, stream, epoch, seq }: StreamPosition) =>
     JSON.stringify([consumer, stream, epoch, seq]);
+  const parkedIn = (consumer: string, stream: string) =>
+    [...park.values()].filter((parked) => parked.consumer === consumer && parked.stream === stream);
   const lowestOf = (consumer: string, stream: string, from = { epoch: 0, seq: 0 }) =>
-    [...park.values()]
-      .filter((parked) => parked.consumer === consumer && parked.stream === stream)
+    parkedIn(consumer, stream)
       .filter(({ epoch, seq }) => (epoch - from.epoch || seq - from.seq) >= 0)
       .sort((a, b) => a.epoch - b.epoch || a.seq - b.seq)[0];
   const watchers = new Set<() => void>();
@@ -125,10 +126,7 @@ export function memoryFifoStore(
       if (parked && (seen === undefined || seen === versionOf(parked)))
         park.set(keyOf(place), { ...parked, dueAtMs });
     },
-    waiting: async (consumer, stream) =>
-      [...park.values()].filter(
-        (parked) => parked.consumer === consumer && parked.stream === stream,
-      ).length,
+    waiting: async (consumer, stream) => parkedIn(consumer, stream).length,
     async blockedStreams(consumer) {
       const ofParked = [...park.values()].map((parked) =>
         cursorKeyOf(parked.consumer, parked.stream),

@@ -29,6 +29,8 @@ export class RpcError extends Error {
 }
 
 export const invalidArgument = (message: string) => new RpcError(status.INVALID_ARGUMENT, message);
+export const overLimit = (what: string, most: number) =>
+  invalidArgument(`${what}; at most ${most} are allowed`);
 export const notFound = (message: string) => new RpcError(status.NOT_FOUND, message);
 export const alreadyExists = (message: string) => new RpcError(status.ALREADY_EXISTS, message);
 export const failedPrecondition = (message: string) =>
@@ -36,11 +38,6 @@ export const failedPrecondition = (message: string) =>
 export const aborted = (message: string) => new RpcError(status.ABORTED, message);
 export const unimplemented = (what: string) =>
   new RpcError(status.UNIMPLEMENTED, `the embedded emulator does not support ${what}`);
-
-export type UnaryHandler<Request, Response> = (
-  request: Request,
-  call: grpc.ServerUnaryCall<Request, Response>,
-) => Response | Promise<Response>;
 
 /** The name of the resource that a request is about, which fault rules match against. */
 function resourceOf(request: unknown): string {
@@ -94,18 +91,33 @@ export async function runCall<Response>(
   return response;
 }
 
-/** Wraps a handler as a unary gRPC method, and converts every error to a gRPC status. */
-export function unary<Request, Response>(
-  rpc: string,
+type UnaryCall = grpc.ServerUnaryCall<object, unknown>;
+
+/**
+ * Wraps handlers, keyed by RPC name, as the unary gRPC methods of a service, and converts every
+ * error to a gRPC status.
+ * @param admit runs before each handler, and may throw to reject the call
+ */
+export function unaryMethods(
+  service: string,
   parts: CallParts,
-  handle: UnaryHandler<Request, Response>,
-): grpc.handleUnaryCall<Request, Response> {
-  return (call, answer) => {
-    runCall(rpc, parts, call.request, () => handle(call.request, call)).then(
-      (response) => answer(null, response),
-      (error: unknown) => answer(wireError(rpc, error)),
-    );
-  };
+  handlers: Record<string, (request: never, call: never) => unknown>,
+  admit?: (name: string, call: UnaryCall) => void,
+) {
+  const methods: Record<string, grpc.handleUnaryCall<object, unknown>> = {};
+  for (const [name, handle] of Object.entries(handlers)) {
+    const rpc = `${service}.${name}`;
+    methods[name] = (call, answer) => {
+      runCall(rpc, parts, call.request, () => {
+        admit?.(name, call);
+        return handle(call.request as never, call as never);
+      }).then(
+        (response) => answer(null, response),
+        (error: unknown) => answer(wireError(rpc, error)),
+      );
+    };
+  }
+  return methods;
 }
 
 type CallSite = { readonly rpc: string; readonly resource: string };

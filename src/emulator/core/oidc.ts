@@ -51,13 +51,10 @@ export function createIdentity(time: Time): Identity {
         sub: id,
         email,
         email_verified: true,
+        iat,
+        exp: iat + validSeconds,
       };
-      const unsigned = [
-        { alg: 'RS256', typ: 'JWT', kid },
-        { ...claims, iat, exp: iat + validSeconds },
-      ]
-        .map(encoded)
-        .join('.');
+      const unsigned = `${encoded({ alg: 'RS256', typ: 'JWT', kid })}.${encoded(claims)}`;
       const signature = await signed('RSA-SHA256', Buffer.from(unsigned), privateKey);
       return `${unsigned}.${signature.toString('base64url')}`;
     },

@@ -45,12 +45,16 @@ function sizeOf({ pageSize }: Paging, maxSize: number): number {
 const foreignToken = (token: string) =>
   invalidArgument(`page_token "${token}" was not issued by this service`);
 
-/** One page of a list that is in creation order. The page token is the next page's offset. */
-export function page<Item>(all: readonly Item[], paging: Paging, maxSize = 1_000): Page<Item> {
+/**
+ * The response with one page of a list that is in creation order. The page token is the next page's
+ * offset.
+ * @param member the field of the response that holds the items
+ */
+export function listPage(member: string, all: readonly unknown[], paging: Paging): object {
   const from = Number(paging.pageToken);
-  const end = from + sizeOf(paging, maxSize);
+  const end = from + sizeOf(paging, 1_000);
   if (!Number.isSafeInteger(from) || from < 0) throw foreignToken(paging.pageToken);
-  return { items: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
+  return { [member]: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
 }
 
 /**

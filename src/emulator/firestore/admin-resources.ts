@@ -3,14 +3,20 @@
 import { createHash } from 'node:crypto';
 import { invalidArgument, notFound } from '../core/grpc.ts';
 import { everyGroup, type IndexCatalog } from './index-catalog.ts';
-import type { CompositeIndex, FieldOverride, IndexField } from './index-definitions.ts';
+import {
+  automaticIndexes,
+  type CompositeIndex,
+  type FieldOverride,
+  type IndexField,
+} from './index-definitions.ts';
+import { ancestors } from './indexes.ts';
 import { checkDatabase, nameField } from './paths.ts';
 
 /** The database's default index settings, which apply to every field that has no override. */
 export const defaults: FieldOverride = {
   collectionGroup: '__default__',
   fieldPath: '*',
-  indexes: [{ order: 'ASCENDING' }, { order: 'DESCENDING' }, { arrayConfig: 'CONTAINS' }],
+  indexes: automaticIndexes,
 };
 
 export function groupOf(parent: string) {
@@ -52,14 +58,8 @@ export function indexMessage(
   { collectionGroup, queryScope, fields }: CompositeIndex,
 ) {
   const hasName = fields.some(({ fieldPath }) => fieldPath === nameField);
-  const name: IndexField[] = hasName
-    ? []
-    : [
-        {
-          fieldPath: nameField,
-          order: fields.findLast(({ order }) => order)?.order ?? 'ASCENDING',
-        },
-      ];
+  const lastOrder = fields.findLast(({ order }) => order)?.order ?? 'ASCENDING';
+  const name: IndexField[] = hasName ? [] : [{ fieldPath: nameField, order: lastOrder }];
   const shape = [...fields, ...name].map(({ fieldPath, order, arrayConfig, vectorConfig }) => [
     fieldPath,
     order ?? arrayConfig ?? vectorConfig?.dimension,
@@ -89,9 +89,7 @@ function ancestorOf(
   { collectionGroup, fieldPath }: FieldOverride,
   overrides: readonly FieldOverride[],
 ): FieldOverride {
-  const segments = fieldPath.split('.');
-  const maps = segments.slice(1).map((_, index) => segments.slice(0, -index - 1).join('.'));
-  const paths = fieldPath === '*' ? [] : [...maps, '*'];
+  const paths = fieldPath === '*' ? [] : [...ancestors(fieldPath).slice(1), '*'];
   return (
     paths.map((path) => find(overrides, collectionGroup, path)).find((found) => found?.indexes) ??
     defaults

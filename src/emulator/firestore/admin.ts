@@ -5,9 +5,9 @@ import {
   type Registry,
   readProtos,
   serviceOf,
-  unary,
+  unaryMethods,
 } from '../core/grpc.ts';
-import { type Paging, page } from '../core/paging.ts';
+import { listPage, type Paging } from '../core/paging.ts';
 import {
   defaults,
   fieldMessage,
@@ -40,7 +40,7 @@ export function registerAdmin(server: Registry, parts: CallParts, catalog: Index
       const indexes = catalog
         .listed(database, collectionGroup)
         .indexes.map((index) => indexMessage(database, index));
-      return pageOf('indexes', indexes, request);
+      return listPage('indexes', indexes, request);
     },
     GetIndex({ name }: { name: string }) {
       const { database, index } = indexNamed(catalog, name);
@@ -50,11 +50,8 @@ export function registerAdmin(server: Registry, parts: CallParts, catalog: Index
       const { database, collectionGroup, includes } = groupOf(request.parent);
       const overrides = catalog.listed(database, collectionGroup).fieldOverrides;
       const fields = [...overrides, defaults].filter(includes).filter(filterOf(request.filter));
-      return pageOf(
-        'fields',
-        fields.map((field) => fieldMessage(database, field, overrides)),
-        request,
-      );
+      const messages = fields.map((field) => fieldMessage(database, field, overrides));
+      return listPage('fields', messages, request);
     },
     GetField({ name }: { name: string }) {
       const { database, collectionGroup, fieldPath } = fieldNamed(name);
@@ -63,15 +60,11 @@ export function registerAdmin(server: Registry, parts: CallParts, catalog: Index
       return fieldMessage(database, own ?? { collectionGroup, fieldPath }, overrides);
     },
   };
-  const handlers = Object.entries(methods).map(([name, handle]) => [
-    name,
-    unary<never, object>(`FirestoreAdmin.${name}`, parts, handle),
-  ]);
   const service = serviceOf(
     readProtos('@google-cloud/firestore#admin'),
     'google.firestore.admin.v1.FirestoreAdmin',
   );
-  addService(server, service, Object.fromEntries(handlers));
+  addService(server, service, unaryMethods('FirestoreAdmin', parts, methods));
 }
 
 /** Production lists only the fields that have settings of their own. */
@@ -85,9 +78,4 @@ function filterOf(filter: string): (field: FieldOverride) => boolean {
     );
   });
   return (field) => terms.some((matches) => matches(field));
-}
-
-function pageOf(member: string, all: readonly object[], request: Paging): object {
-  const { items, nextPageToken } = page(all, request);
-  return { [member]: items, nextPageToken };
 }

@@ -1,8 +1,8 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { type Aggregation, aggregatedFields } from './aggregations.ts';
+import { conditionsOf } from './disjunctions.ts';
 import { canonicalPath, comparePaths, nameField } from './paths.ts';
 import { planQuery } from './query.ts';
-import { conditionsOf } from './query-limits.ts';
 import type { StructuredQuery } from './structured-query.ts';
 
 /**

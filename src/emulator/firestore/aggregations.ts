@@ -54,11 +54,7 @@ function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
       return sumOf(numbers(rows, fieldOf(aggregation.sum.field)));
     case 'avg': {
       const values = numbers(rows, fieldOf(aggregation.avg.field));
-      return values.length === 0
-        ? nullOf()
-        : doubleOf(
-            values.reduce((total, value) => total + Number(numberOf(value)), 0) / values.length,
-          );
+      return values.length === 0 ? nullOf() : doubleOf(totalOf(values) / values.length);
     }
     default:
       throw invalidArgument('an aggregation holds no operator');
@@ -70,13 +66,8 @@ function aggregate(rows: readonly Row[], aggregation: Aggregation): Value {
  */
 export function aggregatedFields(aggregations: readonly Aggregation[]): string[] {
   return aggregations.flatMap((aggregation) => {
-    const field =
-      aggregation.operator === 'sum'
-        ? aggregation.sum.field
-        : aggregation.operator === 'avg'
-          ? aggregation.avg.field
-          : null;
-    return field?.fieldPath ?? [];
+    if (aggregation.operator === 'sum') return aggregation.sum.field?.fieldPath ?? [];
+    return aggregation.operator === 'avg' ? (aggregation.avg.field?.fieldPath ?? []) : [];
   });
 }
 
@@ -100,5 +91,8 @@ function sumOf(values: readonly Value[]): Value {
     const total = values.reduce((sum, value) => sum + BigInt(numberOf(value)), 0n);
     if (BigInt.asIntN(64, total) === total) return integerOf(total);
   }
-  return doubleOf(values.reduce((total, value) => total + Number(numberOf(value)), 0));
+  return doubleOf(totalOf(values));
 }
+
+const totalOf = (values: readonly Value[]): number =>
+  values.reduce((total, value) => total + Number(numberOf(value)), 0);

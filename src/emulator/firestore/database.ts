@@ -58,7 +58,7 @@ export type Database = {
   ): Answer | Promise<Answer>;
   begin(options: TransactionOptions | null): Buffer;
   /** Commits synchronously. Returns a promise only if the commit has to wait for a lock. */
-  commit(writes: readonly Write[], transaction: Buffer): CommitResponse | Promise<CommitResponse>;
+  commit(writes: readonly Write[], transaction?: Buffer): CommitResponse | Promise<CommitResponse>;
   /** Commits one write outside a transaction, and returns the resulting document. */
   commitOne(write: Write): Change['after'] | Promise<Change['after']>;
   rollback(transaction: Buffer): void;
@@ -316,7 +316,7 @@ export function createDatabase({
     readWith,
     begin: (options) => Buffer.from(begin(options).id),
     commit: (writes, transaction) =>
-      transaction.length > 0
+      transaction?.length
         ? commitTransaction(writes, transaction.toString())
         : commitWithoutTransaction(writes, apply),
     commitOne: (write) =>

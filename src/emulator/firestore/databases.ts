@@ -1,10 +1,7 @@
-import type { Faults } from '../core/faults.ts';
-import type { Journal } from '../core/journal.ts';
-import type { Time } from '../core/time.ts';
-import { createDatabase, type Database } from './database.ts';
+import type { CallParts } from '../core/grpc.ts';
+import { createDatabase, type Database, type DatabaseParts } from './database.ts';
 import { databaseJournal, type KeptDatabase, keptDatabases } from './journaled.ts';
 import { checkDatabase, checkParent, databaseOf } from './paths.ts';
-import type { CountCommit } from './usage.ts';
 
 /** All databases. A database is created on first use. */
 export type Databases = {
@@ -17,37 +14,16 @@ export type Databases = {
   reset(name?: string): void;
 };
 
-export type DatabasesParts = {
-  readonly time: Time;
-  readonly faults: Faults;
-  readonly journal: Journal;
-  readonly lockTimeoutMs: number;
-  readonly production: boolean;
-  readonly countCommit: CountCommit;
-};
+export type DatabasesParts = CallParts &
+  Pick<DatabaseParts, 'lockTimeoutMs' | 'production' | 'countCommit'>;
 
-export function createDatabases({
-  time,
-  faults,
-  journal,
-  lockTimeoutMs,
-  production,
-  countCommit,
-}: DatabasesParts): Databases {
+export function createDatabases({ faults, journal, ...parts }: DatabasesParts): Databases {
   const databases = new Map<string, Database>();
   const open = (name: string, kept?: KeptDatabase): Database => {
     const abortsNext = () =>
       faults.roll('abort-transaction', { rpc: 'Firestore.Commit', resource: name }) !== undefined;
-    const database = createDatabase({
-      name,
-      time,
-      journal: databaseJournal(journal, name),
-      kept,
-      lockTimeoutMs,
-      production,
-      abortsNext,
-      countCommit,
-    });
+    const own = { name, journal: databaseJournal(journal, name), kept, abortsNext };
+    const database = createDatabase({ ...parts, ...own });
     databases.set(name, database);
     return database;
   };

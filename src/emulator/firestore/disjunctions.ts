@@ -1,6 +1,16 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { canonicalPath, nameField } from './paths.ts';
 import type { Filter } from './structured-query.ts';
+import { itemsOf, type Value } from './values.ts';
+
+/** A filter on one field, with each value that it compares with. */
+export type Condition = {
+  readonly fieldPath: string;
+  readonly op: string;
+  readonly values: readonly Value[];
+};
+
+type Alternative = readonly Condition[];
 
 /**
  * One OR branch of a filter: the fields that it tests for equality or for array membership. Fields
@@ -11,51 +21,51 @@ export type Disjunction = {
   readonly contains: ReadonlySet<string>;
 };
 
-const nothing: Disjunction = { equal: new Set(), contains: new Set() };
 const limit = 30;
-
-/** Expands a filter to disjunctive normal form. Each branch is served by its own indexes. */
-export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
-  switch (filter?.filterType) {
-    case 'compositeFilter': {
-      const parts = filter.compositeFilter.filters.map(disjunctionsOf);
-      return filter.compositeFilter.op === 'OR'
-        ? checkDisjunctions(parts.flat())
-        : parts.reduce(product, [nothing]);
-    }
-    case 'fieldFilter':
-      return [ofField(filter.fieldFilter.op, filter.fieldFilter.field?.fieldPath)];
-    case 'unaryFilter':
-      return [ofField(filter.unaryFilter.op, filter.unaryFilter.field?.fieldPath)];
-    default:
-      return [nothing];
-  }
-}
-
 const equalities = new Set(['EQUAL', 'IN', 'IS_NULL', 'IS_NAN']);
 export const memberships = new Set(['ARRAY_CONTAINS', 'ARRAY_CONTAINS_ANY']);
+export const choices = new Set(['IN', 'ARRAY_CONTAINS_ANY']);
 
-function ofField(op: string, spelled = nameField): Disjunction {
-  const fieldPath = canonicalPath(spelled);
-  if (fieldPath === nameField) return nothing;
-  return {
-    equal: new Set(equalities.has(op) ? [fieldPath] : []),
-    contains: new Set(memberships.has(op) ? [fieldPath] : []),
-  };
+export function conditionsOf(filter: Filter): Condition[] {
+  if (filter.filterType === 'compositeFilter')
+    return filter.compositeFilter.filters.flatMap(conditionsOf);
+  const { field, op, value } =
+    filter.filterType === 'fieldFilter'
+      ? filter.fieldFilter
+      : { ...filter.unaryFilter, value: null };
+  const fieldPath = canonicalPath(field?.fieldPath ?? '');
+  if (!value) return [{ fieldPath, op, values: [] }];
+  return [{ fieldPath, op, values: choices.has(op) || op === 'NOT_IN' ? itemsOf(value) : [value] }];
 }
 
-function product(
-  lefts: readonly Disjunction[],
-  rights: readonly Disjunction[],
-): readonly Disjunction[] {
-  const both = (left: Disjunction, right: Disjunction) => ({
-    equal: new Set([...left.equal, ...right.equal]),
-    contains: new Set([...left.contains, ...right.contains]),
+/**
+ * Expands a well-formed filter to disjunctive normal form.
+ * @param split gives the alternatives of one condition
+ */
+export function alternativesOf(
+  filter: Filter,
+  split: (one: Condition) => Alternative[],
+): readonly Alternative[] {
+  if (filter.filterType !== 'compositeFilter') return conditionsOf(filter).flatMap(split);
+  const parts = filter.compositeFilter.filters.map((part) => alternativesOf(part, split));
+  if (filter.compositeFilter.op === 'OR') return checkDisjunctions(parts.flat());
+  return parts.reduce((lefts, rights) =>
+    checkDisjunctions(lefts.flatMap((left) => rights.map((right) => [...left, ...right]))),
+  );
+}
+
+/** The OR branches of a well-formed filter. Each branch is served by its own indexes. */
+export function disjunctionsOf(filter: Filter | null): readonly Disjunction[] {
+  const alternatives = filter ? alternativesOf(filter, (one) => [[one]]) : [[]];
+  return alternatives.map((alternative) => {
+    const onFields = alternative.filter(({ fieldPath }) => fieldPath !== nameField);
+    const fieldsWith = (ops: ReadonlySet<string>) =>
+      new Set(onFields.filter(({ op }) => ops.has(op)).map(({ fieldPath }) => fieldPath));
+    return { equal: fieldsWith(equalities), contains: fieldsWith(memberships) };
   });
-  return checkDisjunctions(lefts.flatMap((left) => rights.map((right) => both(left, right))));
 }
 
-export function checkDisjunctions<One>(disjunctions: readonly One[]): readonly One[] {
+function checkDisjunctions(disjunctions: readonly Alternative[]): readonly Alternative[] {
   if (disjunctions.length > limit)
     throw invalidArgument(
       `the filter has ${disjunctions.length} disjunctions; the limit is ${limit}`,

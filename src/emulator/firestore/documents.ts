@@ -111,11 +111,7 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
     *all() {
       for (const { documents } of collections.values()) yield* documents.values();
     },
-    count() {
-      let documents = 0;
-      for (const collection of collections.values()) documents += collection.documents.size;
-      return documents;
-    },
+    count: () => collections.values().reduce((sum, { documents }) => sum + documents.size, 0),
   };
 }
 

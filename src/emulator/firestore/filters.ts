@@ -1,12 +1,15 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { fieldAt } from './fields.ts';
 import { canonicalPath, nameField, parseFieldPath, parseQueriedPath } from './paths.ts';
-import type { FieldReference, Filter } from './structured-query.ts';
+import type { FieldFilter, Filter, UnaryFilter } from './structured-query.ts';
 import type { TextEquality } from './text-index.ts';
 import {
   compareValues,
+  doubleOf,
   equalValues,
   isNaNValue,
+  itemsOf,
+  nullOf,
   referenceOf,
   type StoredDocument,
   typeOrder,
@@ -63,38 +66,28 @@ export function compileFilter(filter: Filter | null): CompiledFilter {
 function compileComposite(op: string, parts: readonly CompiledFilter[]): CompiledFilter {
   if (parts.length === 0) throw invalidArgument('a composite filter holds no filters');
   const inequalities = parts.flatMap((part) => part.inequalities);
-  const equalities = parts.flatMap((part) => part.equalities);
-  const bounds = parts.flatMap((part) => part.bounds);
-  if (op === 'AND')
-    return {
-      inequalities,
-      equalities,
-      bounds,
-      test: (document) => parts.every(({ test }) => test(document)),
-    };
-  if (op === 'OR')
-    return {
-      inequalities,
-      equalities: [],
-      bounds: [],
-      test: (document) => parts.some(({ test }) => test(document)),
-    };
-  throw invalidArgument(`composite operator ${op} is not known`);
+  if (op === 'OR') {
+    const test: Predicate = (document) => parts.some((part) => part.test(document));
+    return { inequalities, equalities: [], bounds: [], test };
+  }
+  if (op !== 'AND') throw invalidArgument(`composite operator ${op} is not known`);
+  return {
+    inequalities,
+    equalities: parts.flatMap((part) => part.equalities),
+    bounds: parts.flatMap((part) => part.bounds),
+    test: (document) => parts.every(({ test }) => test(document)),
+  };
 }
 
-const nullValue: Value = { valueType: 'nullValue', nullValue: 'NULL_VALUE' };
-const nanValue: Value = { valueType: 'doubleValue', doubleValue: Number.NaN };
-const unaryOperators = {
-  IS_NULL: { op: 'EQUAL', value: nullValue },
-  IS_NAN: { op: 'EQUAL', value: nanValue },
-  IS_NOT_NULL: { op: 'NOT_EQUAL', value: nullValue },
-  IS_NOT_NAN: { op: 'NOT_EQUAL', value: nanValue },
-} as const;
+const unaryOperators = new Map([
+  ['IS_NULL', { op: 'EQUAL', value: nullOf() }],
+  ['IS_NAN', { op: 'EQUAL', value: doubleOf(Number.NaN) }],
+  ['IS_NOT_NULL', { op: 'NOT_EQUAL', value: nullOf() }],
+  ['IS_NOT_NAN', { op: 'NOT_EQUAL', value: doubleOf(Number.NaN) }],
+]);
 
-function compileUnary({ field, op }: { field: FieldReference | null; op: string }): CompiledFilter {
-  const operator = Object.hasOwn(unaryOperators, op)
-    ? unaryOperators[op as keyof typeof unaryOperators]
-    : undefined;
+function compileUnary({ field, op }: UnaryFilter): CompiledFilter {
+  const operator = unaryOperators.get(op);
   if (!operator) throw invalidArgument(`unary operator ${op} is not known`);
   return compileField({ field, ...operator });
 }
@@ -108,12 +101,7 @@ const inequalityOperators = new Set([
   'NOT_IN',
 ]);
 
-function compileField(filter: {
-  field: FieldReference | null;
-  op: string;
-  value: Value | null;
-}): CompiledFilter {
-  const { field, op, value } = filter;
+function compileField({ field, op, value }: FieldFilter): CompiledFilter {
   if (!field || !value?.valueType)
     throw invalidArgument('a field filter needs a field and a value');
   const fieldPath = canonicalPath(field.fieldPath);
@@ -205,8 +193,4 @@ function choicesOf(op: string, value: Value): readonly Value[] {
   if (choices.length === 0 || choices.length > limit)
     throw invalidArgument(`${op} has ${choices.length} values; it needs an array of 1 to ${limit}`);
   return choices;
-}
-
-export function itemsOf(value: Value): readonly Value[] {
-  return value.valueType === 'arrayValue' ? value.arrayValue.values : [];
 }

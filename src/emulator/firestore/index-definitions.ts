@@ -32,6 +32,13 @@ export type IndexDefinitions = {
   readonly fieldOverrides?: readonly FieldOverride[];
 };
 
+/** The single-field indexes of a field that has no override. */
+export const automaticIndexes = [
+  { order: 'ASCENDING' },
+  { order: 'DESCENDING' },
+  { arrayConfig: 'CONTAINS' },
+] as const;
+
 const name = matching(/^\S(.*\S)?$/, 'a name, without white space around it');
 const queryScope = oneOf('COLLECTION', 'COLLECTION_GROUP');
 const modes = {

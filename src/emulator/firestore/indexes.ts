@@ -1,11 +1,12 @@
 import { failedPrecondition } from '../core/grpc.ts';
 import { type Disjunction, disjunctionsOf } from './disjunctions.ts';
 import type { IndexCatalog } from './index-catalog.ts';
-import type {
-  CompositeIndex,
-  IndexDefinitions,
-  IndexField,
-  QueryScope,
+import {
+  automaticIndexes,
+  type CompositeIndex,
+  type IndexDefinitions,
+  type IndexField,
+  type QueryScope,
 } from './index-definitions.ts';
 import { databaseOf, nameField } from './paths.ts';
 import { planQuery } from './query.ts';
@@ -140,24 +141,18 @@ function candidates(
     const modes = override?.indexes?.filter(
       ({ queryScope = 'COLLECTION' }) => queryScope === need.queryScope,
     );
-    return (modes ?? (need.queryScope === 'COLLECTION' ? automatic : [])).map((mode) => [
+    return (modes ?? (need.queryScope === 'COLLECTION' ? automaticIndexes : [])).map((mode) => [
       { ...mode, fieldPath },
     ]);
   });
   return [...composite.map(({ fields }) => withoutName(fields)), ...single];
 }
 
-const automatic = [
-  { order: 'ASCENDING' },
-  { order: 'DESCENDING' },
-  { arrayConfig: 'CONTAINS' },
-] as const;
-
 /**
  * A field path and the paths of its enclosing maps, nearest first. Overrides are inherited from
  * these.
  */
-function ancestors(fieldPath: string): string[] {
+export function ancestors(fieldPath: string): string[] {
   const segments = fieldPath.split('.');
   return segments.map((_, index) => segments.slice(0, segments.length - index).join('.'));
 }

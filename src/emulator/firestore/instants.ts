@@ -14,3 +14,6 @@ export function timestampOf(atMicros: number): Timestamp {
 export function microsOf(timestamp: Timestamp): number {
   return Number(timestamp.seconds) * 1_000_000 + Math.floor(timestamp.nanos / 1_000);
 }
+
+export const msOf = ({ seconds, nanos }: Timestamp): number =>
+  Number(seconds) * 1_000 + nanos / 1_000_000;

@@ -10,28 +10,17 @@ export type ListenAnswer = Record<string, unknown>;
 
 type TargetChangeType = 'NO_CHANGE' | 'ADD' | 'REMOVE' | 'CURRENT' | 'RESET';
 
-/** Builds the `Listen` response that reports a state change of one target (a watched query). */
-export function targetAnswer(targetChangeType: TargetChangeType, targetId: number): ListenAnswer {
-  return { targetChange: { targetChangeType, targetIds: [targetId] } };
-}
-
 /**
- * Builds the `Listen` response that reports a state change of one target (a watched query), with a
- * read time and a token from which the client can resume.
+ * Builds the `Listen` response that reports a state change of one target (a watched query). With a
+ * read time, it has a token from which the client can resume.
  */
-export function targetAnswerAt(
+export function targetAnswer(
   targetChangeType: TargetChangeType,
   targetId: number,
-  readTime: Timestamp,
+  readTime?: Timestamp,
 ): ListenAnswer {
-  return {
-    targetChange: {
-      targetChangeType,
-      targetIds: [targetId],
-      readTime,
-      resumeToken: tokenOf(readTime),
-    },
-  };
+  const resumable = readTime && resumableAt(readTime);
+  return { targetChange: { targetChangeType, targetIds: [targetId], ...resumable } };
 }
 
 /**
@@ -40,12 +29,7 @@ export function targetAnswerAt(
  */
 export function snapshotAnswer(readTime: Timestamp): ListenAnswer {
   return {
-    targetChange: {
-      targetChangeType: 'NO_CHANGE',
-      targetIds: [],
-      readTime,
-      resumeToken: tokenOf(readTime),
-    },
+    targetChange: { targetChangeType: 'NO_CHANGE', targetIds: [], ...resumableAt(readTime) },
   };
 }
 
@@ -82,6 +66,6 @@ export function changeAnswers(
   return [...shown.map(changed), ...gone.map(left)];
 }
 
-function tokenOf({ seconds, nanos }: Timestamp): Buffer {
-  return Buffer.from(`${seconds}.${nanos}`);
+function resumableAt(readTime: Timestamp) {
+  return { readTime, resumeToken: Buffer.from(`${readTime.seconds}.${readTime.nanos}`) };
 }

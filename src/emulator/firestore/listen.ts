@@ -19,7 +19,6 @@ import {
   refusal,
   snapshotAnswer,
   targetAnswer,
-  targetAnswerAt,
 } from './listen-answers.ts';
 import { checkDatabase, checkDocument, checkParent, type FieldPath } from './paths.ts';
 import type { StructuredQuery } from './structured-query.ts';
@@ -186,9 +185,9 @@ function openStream(
         targetAnswer('ADD', targetId),
         // A resumed target gets the full result instead of a diff. That is correct whatever the
         // client missed, and needs no history.
-        ...(asked.resumeType ? [targetAnswerAt('RESET', targetId, readTime)] : []),
+        ...(asked.resumeType ? [targetAnswer('RESET', targetId, readTime)] : []),
         ...changeAnswers(first, shown),
-        targetAnswerAt('CURRENT', targetId, readTime),
+        targetAnswer('CURRENT', targetId, readTime),
         snapshotAnswer(readTime),
         ...(asked.once ? [targetAnswer('REMOVE', targetId)] : []),
       ]);
@@ -201,14 +200,9 @@ function openStream(
     }
   };
   const remove = (targetId: number) => {
-    if (targets.delete(targetId)) send([targetAnswer('REMOVE', targetId)]);
-    else
-      send([
-        refusal(
-          targetId,
-          invalidArgument(`remove_target is ${targetId}; this stream has no such target`),
-        ),
-      ]);
+    if (targets.delete(targetId)) return send([targetAnswer('REMOVE', targetId)]);
+    const error = invalidArgument(`remove_target is ${targetId}; this stream has no such target`);
+    send([refusal(targetId, error)]);
   };
   const take = async ({ database: name, targetChange, addTarget, removeTarget }: ListenRequest) => {
     if (!isOpen) return;

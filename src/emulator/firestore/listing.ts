@@ -4,6 +4,7 @@ import type { Reader } from './database.ts';
 import type { Timestamp } from './instants.ts';
 import { idsBelow, nameField } from './paths.ts';
 import { planQuery } from './query.ts';
+import { isOrderedByName } from './query-limits.ts';
 import type { StructuredQuery } from './structured-query.ts';
 import { compareNames } from './text-order.ts';
 import type { StoredDocument } from './values.ts';
@@ -80,29 +81,10 @@ export function partitionPoints(
   );
 }
 
-function isWholeGroup({
-  from,
-  where,
-  orderBy,
-  startAt,
-  endAt,
-  offset,
-  limit,
-  findNearest,
-}: StructuredQuery): boolean {
-  const byName = orderBy.every(
-    ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
-  );
-  return (
-    from[0]?.allDescendants === true &&
-    byName &&
-    !where &&
-    !startAt &&
-    !endAt &&
-    offset === 0 &&
-    !limit &&
-    !findNearest
-  );
+function isWholeGroup(query: StructuredQuery): boolean {
+  const { from, where, startAt, endAt, offset, limit, findNearest } = query;
+  const isNarrowed = where || startAt || endAt || offset !== 0 || limit || findNearest;
+  return from[0]?.allDescendants === true && isOrderedByName(query) && !isNarrowed;
 }
 
 export function nameOf(listed: StoredDocument | string): string {

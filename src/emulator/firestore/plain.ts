@@ -1,3 +1,4 @@
+import { msOf } from './instants.ts';
 import { type Fields, numberOf, type Value, vectorItems } from './values.ts';
 
 /**
@@ -36,9 +37,7 @@ function plainValue(value: Value): PlainValue {
     case 'doubleValue':
       return value.doubleValue;
     case 'timestampValue':
-      return new Date(
-        Number(value.timestampValue.seconds) * 1_000 + value.timestampValue.nanos / 1_000_000,
-      );
+      return new Date(msOf(value.timestampValue));
     case 'stringValue':
       return value.stringValue;
     case 'bytesValue':

@@ -1,23 +1,20 @@
 import { invalidArgument } from '../core/grpc.ts';
-import { checkDisjunctions, memberships } from './disjunctions.ts';
-import { itemsOf } from './filters.ts';
+import {
+  alternativesOf,
+  type Condition,
+  choices,
+  conditionsOf,
+  memberships,
+} from './disjunctions.ts';
 import { indexedLimitBytes } from './indexed.ts';
 import { canonicalPath, databaseOf, nameField, rootOf } from './paths.ts';
 import { checkComparable, valueBytes } from './storable.ts';
 import type { Filter, StructuredQuery } from './structured-query.ts';
 import { arrayOf, equalValues, type Value } from './values.ts';
 
-/** A filter on one field, with each value that it compares with. */
-type Condition = {
-  readonly fieldPath: string;
-  readonly op: string;
-  readonly values: readonly Value[];
-};
-
 const maxInequalityFields = 10;
 const maxQueryParts = 100;
 const negations = new Set(['NOT_EQUAL', 'NOT_IN', 'IS_NOT_NULL', 'IS_NOT_NAN']);
-const choices = new Set(['IN', 'ARRAY_CONTAINS_ANY']);
 
 /**
  * Rejects a well-formed query that production would not run with any index.
@@ -42,18 +39,6 @@ export function checkLimits(
   checkOrders(query, inequalities);
   checkCursors(query);
   if (query.from[0]?.collectionId === '') checkUsesOnlyName(query, conditions);
-}
-
-export function conditionsOf(filter: Filter): Condition[] {
-  if (filter.filterType === 'compositeFilter')
-    return filter.compositeFilter.filters.flatMap(conditionsOf);
-  const { field, op, value } =
-    filter.filterType === 'fieldFilter'
-      ? filter.fieldFilter
-      : { ...filter.unaryFilter, value: null };
-  const fieldPath = canonicalPath(field?.fieldPath ?? '');
-  if (!value) return [{ fieldPath, op, values: [] }];
-  return [{ fieldPath, op, values: choices.has(op) || op === 'NOT_IN' ? itemsOf(value) : [value] }];
 }
 
 function checkValues({ fieldPath, op, values }: Condition, database: string): void {
@@ -95,7 +80,10 @@ function checkCombination(filter: Filter, conditions: readonly Condition[]): voi
     conditions.filter(({ op }) => memberships.has(op)).length < 2
   )
     return;
-  for (const alternative of alternativesOf(filter)) {
+  // `in` and `array-contains-any` give one alternative for each distinct value.
+  const split = (one: Condition) =>
+    choices.has(one.op) ? distinct(one.values).map(() => [one]) : [[one]];
+  for (const alternative of alternativesOf(filter, split)) {
     const [first, ...others] = alternative.filter(({ op }) => memberships.has(op));
     if (first && others.some((other) => !isSame(first, other)))
       throw invalidArgument(
@@ -108,24 +96,6 @@ function orsIn(filter: Filter): number {
   if (filter.filterType !== 'compositeFilter') return 0;
   const { op, filters } = filter.compositeFilter;
   return filters.reduce((sum, part) => sum + orsIn(part), op === 'OR' ? 1 : 0);
-}
-
-type Alternative = readonly Condition[];
-
-/**
- * Expands a filter to disjunctive normal form. `in` and `array-contains-any` give one alternative
- * for each distinct value.
- */
-function alternativesOf(filter: Filter): readonly Alternative[] {
-  if (filter.filterType !== 'compositeFilter')
-    return conditionsOf(filter).flatMap((one) =>
-      choices.has(one.op) ? distinct(one.values).map(() => [one]) : [[one]],
-    );
-  const parts = filter.compositeFilter.filters.map(alternativesOf);
-  if (filter.compositeFilter.op === 'OR') return checkDisjunctions(parts.flat());
-  return parts.reduce((lefts, rights) =>
-    checkDisjunctions(lefts.flatMap((left) => rights.map((right) => [...left, ...right]))),
-  );
 }
 
 function distinct(values: readonly Value[]): Value[] {
@@ -182,12 +152,14 @@ function checkCursors({ orderBy, startAt, endAt }: StructuredQuery): void {
  * A query without a collection id can use only the document name, because no field index spans
  * collections with different ids.
  */
-function checkUsesOnlyName({ orderBy }: StructuredQuery, conditions: readonly Condition[]): void {
-  const isByName = orderBy.every(
-    ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
-  );
-  if (!isByName || conditions.some(({ fieldPath }) => fieldPath !== nameField))
+function checkUsesOnlyName(query: StructuredQuery, conditions: readonly Condition[]): void {
+  if (!isOrderedByName(query) || conditions.some(({ fieldPath }) => fieldPath !== nameField))
     throw invalidArgument(
       `a query without a collection id may only filter by ${nameField}, and order by it ascending`,
     );
 }
+
+export const isOrderedByName = ({ orderBy }: StructuredQuery): boolean =>
+  orderBy.every(
+    ({ field, direction }) => field?.fieldPath === nameField && direction !== 'DESCENDING',
+  );

@@ -138,12 +138,10 @@ function ordersOf(orderBy: StructuredQuery['orderBy'], inequalities: readonly st
     return orderOf(canonicalPath(field.fieldPath), direction === 'DESCENDING');
   });
   const descending = orders.at(-1)?.descending ?? false;
-  for (const fieldPath of [...new Set(inequalities)].sort(comparePaths)) {
-    if (fieldPath !== nameField && !orders.some((order) => order.fieldPath === fieldPath))
+  const fields = [...new Set(inequalities)].sort(comparePaths).filter((path) => path !== nameField);
+  for (const fieldPath of [...fields, nameField])
+    if (!orders.some((order) => order.fieldPath === fieldPath))
       orders.push(orderOf(fieldPath, descending));
-  }
-  if (!orders.some((order) => order.fieldPath === nameField))
-    orders.push(orderOf(nameField, descending));
   return orders;
 }
 

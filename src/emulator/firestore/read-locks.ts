@@ -30,9 +30,7 @@ export function createReadLocks<Holder>(): ReadLocks<Holder> {
       else names.add(holder, [name]);
     },
     lockResult(holder, takesPart) {
-      const held = results.get(holder);
-      if (held) held.push(takesPart);
-      else results.set(holder, [takesPart]);
+      results.getOrInsert(holder, []).push(takesPart);
     },
     release(holder) {
       for (const name of names.get(holder) ?? []) {

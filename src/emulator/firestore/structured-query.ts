@@ -2,24 +2,17 @@ import type { Value } from './values.ts';
 
 export type FieldReference = { readonly fieldPath: string };
 
+export type UnaryFilter = { readonly field: FieldReference | null; readonly op: string };
+export type FieldFilter = UnaryFilter & { readonly value: Value | null };
+
 /** A `StructuredQuery.Filter` in its wire format. */
 export type Filter =
   | {
       readonly filterType: 'compositeFilter';
       readonly compositeFilter: { readonly op: string; readonly filters: readonly Filter[] };
     }
-  | {
-      readonly filterType: 'fieldFilter';
-      readonly fieldFilter: {
-        readonly field: FieldReference | null;
-        readonly op: string;
-        readonly value: Value | null;
-      };
-    }
-  | {
-      readonly filterType: 'unaryFilter';
-      readonly unaryFilter: { readonly field: FieldReference | null; readonly op: string };
-    };
+  | { readonly filterType: 'fieldFilter'; readonly fieldFilter: FieldFilter }
+  | { readonly filterType: 'unaryFilter'; readonly unaryFilter: UnaryFilter };
 
 /** A `StructuredQuery.FindNearest` in its wire format. */
 export type FindNearest = {

@@ -1,7 +1,6 @@
 import { invalidArgument } from '../core/grpc.ts';
 import { timestampOf } from './instants.ts';
 import { storableItem } from './storable.ts';
-import type { Value } from './values.ts';
 import {
   arrayOf,
   compareValues,
@@ -10,8 +9,11 @@ import {
   integerOf,
   isNaNValue,
   isNumber,
+  itemsOf,
   nullOf,
+  numberOf,
   timestampValueOf,
+  type Value,
 } from './values.ts';
 
 type Items = { readonly values: readonly Value[] };
@@ -51,7 +53,7 @@ export function transformed(
     case 'minimum':
       return same(extreme(current, numeric(transform.minimum), -1));
     case 'appendMissingElements': {
-      const items = itemsOf(current);
+      const items = [...itemsOf(current)];
       for (const item of transform.appendMissingElements.values) {
         if (!items.some((held) => equalValues(held, item))) items.push(storableItem(item));
       }
@@ -76,10 +78,6 @@ function numeric(value: Value): Value {
   return value;
 }
 
-function itemsOf(current: Value | undefined): Value[] {
-  return current?.valueType === 'arrayValue' ? [...current.arrayValue.values] : [];
-}
-
 const largest = 2n ** 63n - 1n;
 const smallest = -(2n ** 63n);
 
@@ -90,7 +88,7 @@ function sum(current: Value | undefined, operand: Value): Value {
     if (total > largest) return integerOf(largest);
     return integerOf(total < smallest ? smallest : total);
   }
-  return doubleOf(asDouble(current) + asDouble(operand));
+  return doubleOf(Number(numberOf(current)) + Number(numberOf(operand)));
 }
 
 /**
@@ -101,12 +99,4 @@ function extreme(current: Value | undefined, operand: Value, sign: 1 | -1): Valu
   if (!current || !isNumber(current)) return operand;
   if (isNaNValue(current) || isNaNValue(operand)) return doubleOf(Number.NaN);
   return compareValues(operand, current) * sign > 0 ? operand : current;
-}
-
-function asDouble(value: Value): number {
-  return value.valueType === 'integerValue'
-    ? Number(value.integerValue)
-    : value.valueType === 'doubleValue'
-      ? value.doubleValue
-      : 0;
 }

@@ -1,9 +1,10 @@
 import { RpcError } from '../core/grpc.ts';
 import type { Database } from './database.ts';
 import { fieldAt } from './fields.ts';
-import { timestampOf } from './instants.ts';
+import { msOf, timestampOf } from './instants.ts';
 import { parseFieldPath, rootOf } from './paths.ts';
 import type { StoredDocument } from './values.ts';
+import { deletion } from './writes.ts';
 
 /** Names the timestamp field that holds the expiry time of a collection group's documents. */
 export type TtlPolicy = { readonly collectionGroup: string; readonly field: string };
@@ -21,10 +22,7 @@ export async function sweepExpired(
   const path = parseFieldPath(policy.field);
   const hasExpired = ({ fields }: StoredDocument) => {
     const value = fieldAt(fields, path);
-    if (value?.valueType !== 'timestampValue') return false;
-    return (
-      Number(value.timestampValue.seconds) * 1_000 + value.timestampValue.nanos / 1_000_000 <= nowMs
-    );
+    return value?.valueType === 'timestampValue' && msOf(value.timestampValue) <= nowMs;
   };
   const scope = {
     parent: rootOf(name),
@@ -42,23 +40,9 @@ async function deleteIfUnchanged(
   { commit }: Database,
   { name, updatedAtMicros }: StoredDocument,
 ): Promise<boolean> {
-  const currentDocument = {
-    conditionType: 'updateTime',
-    updateTime: timestampOf(updatedAtMicros),
-  } as const;
+  const updateTime = timestampOf(updatedAtMicros);
   try {
-    await commit(
-      [
-        {
-          operation: 'delete',
-          delete: name,
-          updateMask: null,
-          updateTransforms: [],
-          currentDocument,
-        },
-      ],
-      Buffer.alloc(0),
-    );
+    await commit([deletion(name, { conditionType: 'updateTime', updateTime })]);
     return true;
   } catch (error) {
     if (error instanceof RpcError) return false;

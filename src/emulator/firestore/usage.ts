@@ -20,13 +20,12 @@ export type CountCommit = (writes: readonly Write[], outcome: 'applied' | 'refus
 
 export const collectionIdOf = (document: string): string => idOf(parentOf(document));
 
+const noUsage = () => ({ reads: 0, writes: 0, deletes: 0, refused: 0 });
+
 export function createUsage() {
   const groups = new Map<string, Record<keyof DocumentUsage, number>>();
   const add = (collectionId: string, kind: keyof DocumentUsage, documents: number) => {
-    const group = groups.get(collectionId);
-    if (group) group[kind] += documents;
-    else
-      groups.set(collectionId, { reads: 0, writes: 0, deletes: 0, refused: 0, [kind]: documents });
+    groups.getOrInsertComputed(collectionId, noUsage)[kind] += documents;
   };
   const countReads: CountReads = (collectionId, documents) => add(collectionId, 'reads', documents);
   const countCommit: CountCommit = (writes, outcome) => {

@@ -87,6 +87,11 @@ export function vectorItems(value: Value): readonly Value[] | undefined {
   return items?.valueType === 'arrayValue' ? items.arrayValue.values : undefined;
 }
 
+/** The elements of an array; none for any other value. */
+export function itemsOf(value: Value | undefined): readonly Value[] {
+  return value?.valueType === 'arrayValue' ? value.arrayValue.values : [];
+}
+
 export function isNumber(value: Value): boolean {
   return value.valueType === 'integerValue' || value.valueType === 'doubleValue';
 }
@@ -109,44 +114,34 @@ export function numberOf(value: Value): number | bigint {
 export function compareValues(left: Value, right: Value): number {
   const byType = typeOrder(left) - typeOrder(right);
   if (byType !== 0) return byType;
+  // Apart from numbers, values of equal rank have the same type.
   switch (left.valueType) {
     case 'nullValue':
       return 0;
     case 'booleanValue':
-      return right.valueType === left.valueType
-        ? Number(left.booleanValue) - Number(right.booleanValue)
-        : 0;
+      return Number(left.booleanValue) - Number((right as typeof left).booleanValue);
     case 'integerValue':
     case 'doubleValue':
       return compareNumbers(numberOf(left), numberOf(right));
     case 'timestampValue':
-      return right.valueType === left.valueType
-        ? compareTimestamps(left.timestampValue, right.timestampValue)
-        : 0;
+      return compareTimestamps(left.timestampValue, (right as typeof left).timestampValue);
     case 'stringValue':
-      return right.valueType === left.valueType
-        ? compareText(left.stringValue, right.stringValue)
-        : 0;
+      return compareText(left.stringValue, (right as typeof left).stringValue);
     case 'bytesValue':
-      return right.valueType === left.valueType
-        ? Buffer.compare(left.bytesValue, right.bytesValue)
-        : 0;
+      return Buffer.compare(left.bytesValue, (right as typeof left).bytesValue);
     case 'referenceValue':
-      return right.valueType === left.valueType
-        ? compareNames(left.referenceValue, right.referenceValue)
-        : 0;
-    case 'geoPointValue':
-      if (right.valueType !== left.valueType) return 0;
+      return compareNames(left.referenceValue, (right as typeof left).referenceValue);
+    case 'geoPointValue': {
+      const [one, other] = [left.geoPointValue, (right as typeof left).geoPointValue];
       return (
-        compareNumbers(left.geoPointValue.latitude, right.geoPointValue.latitude) ||
-        compareNumbers(left.geoPointValue.longitude, right.geoPointValue.longitude)
+        compareNumbers(one.latitude, other.latitude) ||
+        compareNumbers(one.longitude, other.longitude)
       );
+    }
     case 'arrayValue':
-      return right.valueType === left.valueType
-        ? compareArrays(left.arrayValue.values, right.arrayValue.values)
-        : 0;
+      return compareArrays(left.arrayValue.values, (right as typeof left).arrayValue.values);
     case 'mapValue':
-      return right.valueType === left.valueType ? compareMaps(left, right) : 0;
+      return compareMaps(left, right as typeof left);
   }
 }
 

@@ -1,11 +1,11 @@
 import { randomBytes } from 'node:crypto';
-import { type CallParts, invalidArgument, RpcError, unary } from '../core/grpc.ts';
+import { type CallParts, invalidArgument, RpcError, unaryMethods } from '../core/grpc.ts';
 import { type Mask, masked } from './answers.ts';
 import type { Database, TransactionOptions } from './database.ts';
 import type { Databases } from './databases.ts';
 import { checkDocument, checkId, databaseOf } from './paths.ts';
 import type { Fields } from './values.ts';
-import { type Precondition, targetOf, type Write, type WriteResult } from './writes.ts';
+import { deletion, type Precondition, targetOf, type Write, type WriteResult } from './writes.ts';
 
 type Sent = { readonly name: string; readonly fields: Fields };
 type CreateRequest = {
@@ -25,7 +25,7 @@ type UpdateRequest = {
 export function writeMethods(databases: Databases, parts: CallParts) {
   /** Commits one write, and returns the resulting document. */
   const writeOne = async (
-    write: { name: string; fields: Fields } & Pick<Write, 'updateMask' | 'currentDocument'>,
+    write: Sent & Pick<Write, 'updateMask' | 'currentDocument'>,
     mask: Mask | null,
   ) => {
     const { name, fields, updateMask, currentDocument } = write;
@@ -43,101 +43,67 @@ export function writeMethods(databases: Databases, parts: CallParts) {
     return document ? answer(document) : {};
   };
 
-  return {
-    Commit: unary(
-      'Firestore.Commit',
-      parts,
-      (request: { database: string; writes: Write[]; transaction: Buffer }) =>
-        databases.named(request.database).commit(request.writes, request.transaction),
-    ),
+  return unaryMethods('Firestore', parts, {
+    Commit: (request: { database: string; writes: Write[]; transaction: Buffer }) =>
+      databases.named(request.database).commit(request.writes, request.transaction),
 
-    BatchWrite: unary(
-      'Firestore.BatchWrite',
-      parts,
-      async (request: { database: string; writes: Write[] }) => {
-        const database = databases.named(request.database);
-        const names = request.writes.map(targetOf);
-        const again =
-          new Set(names).size < names.length &&
-          names.find((name, index) => names.indexOf(name) < index);
-        if (again)
-          throw invalidArgument(`a document may be written only once in a BatchWrite: ${again}`);
-        const answers = await Promise.all(
-          request.writes.map((write) => writeAlone(database, write)),
+    async BatchWrite(request: { database: string; writes: Write[] }) {
+      const database = databases.named(request.database);
+      const names = request.writes.map(targetOf);
+      const again =
+        new Set(names).size < names.length &&
+        names.find((name, index) => names.indexOf(name) < index);
+      if (again)
+        throw invalidArgument(`a document may be written only once in a BatchWrite: ${again}`);
+      const answers = await Promise.all(request.writes.map((write) => writeAlone(database, write)));
+      return {
+        writeResults: answers.map(({ result }) => result),
+        status: answers.map(({ code, message }) => ({ code, message })),
+      };
+    },
+
+    CreateDocument({ parent, collectionId, documentId, document, mask }: CreateRequest) {
+      databases.above(parent);
+      checkId(collectionId, parent);
+      if (document?.name)
+        throw invalidArgument(
+          `document.name is "${document.name}"; a new document is named by its document_id`,
         );
-        return {
-          writeResults: answers.map(({ result }) => result),
-          status: answers.map(({ code, message }) => ({ code, message })),
-        };
-      },
-    ),
+      const name = `${parent}/${collectionId}/${documentId || randomBytes(15).toString('base64url')}`;
+      const currentDocument = { conditionType: 'exists', exists: false } as const;
+      return writeOne(
+        { name, fields: document?.fields ?? {}, updateMask: null, currentDocument },
+        mask,
+      );
+    },
 
-    CreateDocument: unary(
-      'Firestore.CreateDocument',
-      parts,
-      ({ parent, collectionId, documentId, document, mask }: CreateRequest) => {
-        databases.above(parent);
-        checkId(collectionId, parent);
-        if (document?.name)
-          throw invalidArgument(
-            `document.name is "${document.name}"; a new document is named by its document_id`,
-          );
-        const name = `${parent}/${collectionId}/${documentId || randomBytes(15).toString('base64url')}`;
-        const currentDocument = { conditionType: 'exists', exists: false } as const;
-        return writeOne(
-          { name, fields: document?.fields ?? {}, updateMask: null, currentDocument },
-          mask,
-        );
-      },
-    ),
+    UpdateDocument({ document, updateMask, mask, currentDocument }: UpdateRequest) {
+      if (!document) throw invalidArgument('document is missing');
+      return writeOne({ ...document, updateMask, currentDocument }, mask);
+    },
 
-    UpdateDocument: unary(
-      'Firestore.UpdateDocument',
-      parts,
-      ({ document, updateMask, mask, currentDocument }: UpdateRequest) => {
-        if (!document) throw invalidArgument('document is missing');
-        return writeOne({ ...document, updateMask, currentDocument }, mask);
-      },
-    ),
+    async DeleteDocument({
+      name,
+      currentDocument,
+    }: {
+      name: string;
+      currentDocument: Precondition | null;
+    }) {
+      await databases.named(databaseOf(name)).commit([deletion(name, currentDocument)]);
+      return {};
+    },
 
-    DeleteDocument: unary(
-      'Firestore.DeleteDocument',
-      parts,
-      async ({ name, currentDocument }: { name: string; currentDocument: Precondition | null }) => {
-        const write: Write = {
-          operation: 'delete',
-          delete: name,
-          updateMask: null,
-          updateTransforms: [],
-          currentDocument,
-        };
-        await databases.named(databaseOf(name)).commit([write], noTransaction);
-        return {};
-      },
-    ),
+    BeginTransaction: (request: { database: string; options: TransactionOptions | null }) => ({
+      transaction: databases.named(request.database).begin(request.options),
+    }),
 
-    BeginTransaction: unary(
-      'Firestore.BeginTransaction',
-      parts,
-      (request: { database: string; options: TransactionOptions | null }) => ({
-        transaction: databases.named(request.database).begin(request.options),
-      }),
-    ),
-
-    Rollback: unary(
-      'Firestore.Rollback',
-      parts,
-      (request: { database: string; transaction: Buffer }) => {
-        if (request.transaction.length === 0)
-          throw invalidArgument('a rollback needs a transaction');
-        databases.named(request.database).rollback(request.transaction);
-        return {};
-      },
-    ),
-  };
+    Rollback(request: { database: string; transaction: Buffer }) {
+      if (request.transaction.length === 0) throw invalidArgument('a rollback needs a transaction');
+      databases.named(request.database).rollback(request.transaction);
+      return {};
+    },
+  });
 }
-
-const noTransaction = Buffer.alloc(0);
 
 type WrittenAlone = {
   readonly result: Partial<WriteResult>;
@@ -147,7 +113,7 @@ type WrittenAlone = {
 
 async function writeAlone(database: Database, write: Write): Promise<WrittenAlone> {
   try {
-    const [result = {}] = (await database.commit([write], noTransaction)).writeResults;
+    const [result = {}] = (await database.commit([write])).writeResults;
     return { result, code: 0, message: '' };
   } catch (error) {
     if (error instanceof RpcError) return { result: {}, code: error.code, message: error.message };

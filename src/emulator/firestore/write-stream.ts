@@ -27,7 +27,6 @@ export type WriteStreams = {
 };
 
 const rpc = 'Firestore.Write';
-const noTransaction = Buffer.alloc(0);
 
 /**
  * Serves Write streams, which Firebase's SDKs use. The first request names the database, and each
@@ -53,9 +52,7 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
     const answerTo = ({ writes }: WriteRequest, database: string) => {
       if (position === 0) return { streamId: String(serial++) };
       // Skip the commit if the stream ended while a `slow-call` fault delayed it.
-      return writes.length > 0 && streams.has(fail)
-        ? databases.named(database).commit(writes, noTransaction)
-        : {};
+      return writes.length > 0 && streams.has(fail) ? databases.named(database).commit(writes) : {};
     };
     const take = async (request: WriteRequest) => {
       const known = streams.get(fail);

@@ -1,5 +1,12 @@
 import { isDeepStrictEqual } from 'node:util';
-import { alreadyExists, failedPrecondition, invalidArgument, notFound } from '../core/grpc.ts';
+import {
+  alreadyExists,
+  failedPrecondition,
+  invalidArgument,
+  notFound,
+  overLimit,
+} from '../core/grpc.ts';
+import type { Mask } from './answers.ts';
 import type { Change } from './documents.ts';
 import { fieldAt, withField } from './fields.ts';
 import { microsOf, type Timestamp, timestampOf } from './instants.ts';
@@ -14,8 +21,6 @@ import {
 } from './storable.ts';
 import { type FieldTransform, transformed } from './transforms.ts';
 import type { Fields, StoredDocument, Value } from './values.ts';
-
-type Mask = { readonly fieldPaths: readonly string[] };
 
 export type Precondition =
   | { readonly conditionType: 'exists'; readonly exists: boolean }
@@ -40,6 +45,14 @@ export type Write = {
   readonly updateTransforms: readonly FieldTransform[];
   readonly currentDocument: Precondition | null;
 };
+
+export const deletion = (name: string, currentDocument: Precondition | null): Write => ({
+  operation: 'delete',
+  delete: name,
+  updateMask: null,
+  updateTransforms: [],
+  currentDocument,
+});
 
 export type WriteResult = {
   readonly updateTime: Timestamp | null;
@@ -77,15 +90,13 @@ export function planCommit(
     checkDocument(database, name);
     payloadBytes += fieldsBytes(write.update?.fields ?? {});
     if (payloadBytes > requestLimitBytes)
-      throw invalidArgument(
-        `the writes take ${payloadBytes} bytes or more; at most ${requestLimitBytes} are allowed`,
-      );
+      throw overLimit(`the writes take ${payloadBytes} bytes or more`, requestLimitBytes);
     const transformCount = (transformCounts.get(name) ?? 0) + transformsOf(write).length;
-    if (transformCount > transformLimit) {
-      throw invalidArgument(
-        `the writes of ${name} hold ${transformCount} field transforms; at most ${transformLimit} are allowed`,
+    if (transformCount > transformLimit)
+      throw overLimit(
+        `the writes of ${name} hold ${transformCount} field transforms`,
+        transformLimit,
       );
-    }
     transformCounts.set(name, transformCount);
     const earlier = changes.get(name);
     const current = earlier ? earlier.after : read(name);
@@ -202,17 +213,10 @@ function checkPrecondition(
   condition: Precondition | null,
   current: StoredDocument | undefined,
 ): void {
-  switch (condition?.conditionType) {
-    case 'exists':
-      if (condition.exists && !current) throw notFound(`No document to update: ${name}`);
-      if (!condition.exists && current) throw alreadyExists(`Document already exists: ${name}`);
-      return;
-    case 'updateTime':
-      checkVersion(name, condition.updateTime, current);
-      return;
-    default:
-      return;
-  }
+  if (condition?.conditionType === 'updateTime') checkVersion(name, condition.updateTime, current);
+  if (condition?.conditionType !== 'exists') return;
+  if (condition.exists && !current) throw notFound(`No document to update: ${name}`);
+  if (!condition.exists && current) throw alreadyExists(`Document already exists: ${name}`);
 }
 
 /**

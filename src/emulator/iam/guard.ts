@@ -9,6 +9,7 @@ import {
   wireError,
 } from '../core/grpc.ts';
 import { methodRules } from '../core/methods.ts';
+import { refusal } from '../firestore/listen-answers.ts';
 import { type Authority, owner } from './authority.ts';
 
 type Register = (server: Registry) => void;
@@ -94,14 +95,7 @@ function checkEach(call: Call, check: (request: object) => void): void {
       return true;
     } catch (error) {
       if (!(request.addTarget && error instanceof RpcError)) throw error;
-      const cause = { code: error.code, message: error.message };
-      call.write({
-        targetChange: {
-          targetChangeType: 'REMOVE',
-          targetIds: [request.addTarget.targetId],
-          cause,
-        },
-      });
+      call.write(refusal(request.addTarget.targetId, error));
       return false;
     }
   };

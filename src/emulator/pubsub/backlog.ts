@@ -1,7 +1,6 @@
-import type { Fault, FaultKind, Faults } from '../core/faults.ts';
-import type { Journal } from '../core/journal.ts';
+import type { Fault, FaultKind } from '../core/faults.ts';
+import type { CallParts } from '../core/grpc.ts';
 import type { Part } from '../core/paging.ts';
-import type { Time } from '../core/time.ts';
 import { type Consumer, type Consumers, createConsumers, type Delivery } from './delivery.ts';
 import { recentAckIds } from './exactly-once.ts';
 import type { History } from './history.ts';
@@ -70,10 +69,7 @@ export type Backlog = Consumers & {
   close(): void;
 };
 
-export type BacklogParts = {
-  readonly time: Time;
-  readonly faults: Faults;
-  readonly journal: Journal;
+export type BacklogParts = CallParts & {
   readonly history: History;
   readonly nextAckId: () => string;
   readonly settings: () => SubscriptionSettings;

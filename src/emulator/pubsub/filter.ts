@@ -1,4 +1,4 @@
-import { invalidArgument } from '../core/grpc.ts';
+import { invalidArgument, overLimit } from '../core/grpc.ts';
 
 /** Whether a subscription takes a message with these attributes. */
 export type Filter = (attributes: Readonly<Record<string, string>>) => boolean;
@@ -14,8 +14,7 @@ const longestBytes = 256;
 export function parseFilter(text: string): Filter {
   if (text === '') return () => true;
   const bytes = Buffer.byteLength(text);
-  if (bytes > longestBytes)
-    throw invalidArgument(`the filter takes ${bytes} bytes; at most ${longestBytes} are allowed`);
+  if (bytes > longestBytes) throw overLimit(`the filter takes ${bytes} bytes`, longestBytes);
   const tokens = tokensOf(text);
   const filter = expression(tokens);
   if (tokens.next().kind !== 'end') throw tokens.unexpected('AND, OR or the end');

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../core/grpc.ts';
+import { invalidArgument, overLimit } from '../core/grpc.ts';
 
 export type Timestamp = { readonly seconds: string; readonly nanos: number };
 
@@ -36,9 +36,7 @@ export const sizeOf = ({ data, attributes, orderingKey }: MessageContent): numbe
 export function checkPublish(messages: readonly MessageContent[]): void {
   if (messages.length === 0) throw invalidArgument('the request holds no messages');
   if (messages.length > limits.messages)
-    throw invalidArgument(
-      `the request holds ${messages.length} messages; at most ${limits.messages} are allowed`,
-    );
+    throw overLimit(`the request holds ${messages.length} messages`, limits.messages);
   let bytes = 0;
   for (const message of messages) {
     checkMessage(message);
@@ -49,9 +47,7 @@ export function checkPublish(messages: readonly MessageContent[]): void {
       );
   }
   if (bytes > limits.requestBytes)
-    throw invalidArgument(
-      `the messages take ${bytes} bytes; at most ${limits.requestBytes} are allowed`,
-    );
+    throw overLimit(`the messages take ${bytes} bytes`, limits.requestBytes);
 }
 
 function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
@@ -59,9 +55,7 @@ function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
   if (data.length === 0 && entries.length === 0)
     throw invalidArgument('a message needs data or at least one attribute');
   if (entries.length > limits.attributes)
-    throw invalidArgument(
-      `a message has ${entries.length} attributes; at most ${limits.attributes} are allowed`,
-    );
+    throw overLimit(`a message has ${entries.length} attributes`, limits.attributes);
   for (const [name, value] of entries) {
     const [nameBytes, valueBytes] = [Buffer.byteLength(name), Buffer.byteLength(value)];
     if (nameBytes === 0 || nameBytes > limits.attributeNameBytes) {
@@ -72,17 +66,15 @@ function checkMessage({ data, attributes, orderingKey }: MessageContent): void {
     if (/^goog/i.test(name) && !/^googclient_/.test(name)) {
       throw invalidArgument(`the attribute name ${name} starts with "goog", which is reserved`);
     }
-    if (valueBytes > limits.attributeValueBytes) {
-      throw invalidArgument(
-        `the value of attribute ${name} takes ${valueBytes} bytes; at most ${limits.attributeValueBytes} are allowed`,
+    if (valueBytes > limits.attributeValueBytes)
+      throw overLimit(
+        `the value of attribute ${name} takes ${valueBytes} bytes`,
+        limits.attributeValueBytes,
       );
-    }
   }
   const keyBytes = Buffer.byteLength(orderingKey);
   if (keyBytes > limits.orderingKeyBytes)
-    throw invalidArgument(
-      `the ordering key takes ${keyBytes} bytes; at most ${limits.orderingKeyBytes} are allowed`,
-    );
+    throw overLimit(`the ordering key takes ${keyBytes} bytes`, limits.orderingKeyBytes);
 }
 
 export const timestampOf = (atMs: number): Timestamp => ({

@@ -42,6 +42,17 @@ export const taken = (kind: string, name: string): RpcError =>
     `Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`,
   );
 
+/** @throws INVALID_ARGUMENT for a malformed name; NOT_FOUND */
+export function findIn<Resource>(
+  resources: ReadonlyMap<string, Resource>,
+  kind: 'topic' | 'subscription' | 'snapshot' | 'schema',
+  name: string,
+): Resource {
+  const found = resources.get(checkName(`${kind}s`, name));
+  if (!found) throw missing(kind, name);
+  return found;
+}
+
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };
 
 /** The topic name that a subscription or snapshot reports after its topic is deleted. */

@@ -1,6 +1,6 @@
 import type { Http2Session } from 'node:http2';
 import { invalidArgument } from '../core/grpc.ts';
-import { type Paging, page } from '../core/paging.ts';
+import { listPage, type Paging } from '../core/paging.ts';
 import type { MessageContent } from './messages.ts';
 import { checkProject, deletedTopic, type Mask } from './names.ts';
 import type { PubsubState } from './state.ts';
@@ -31,21 +31,17 @@ export function publisherMethods({
       for (const { backlog } of attached(topic.name)) backlog.follow();
       return updated;
     },
-    ListTopics: ({ project, ...paging }: { project: string } & Paging) => {
-      const { items, nextPageToken } = page(topics.list(checkProject(project)), paging);
-      return { topics: items, nextPageToken };
-    },
+    ListTopics: ({ project, ...paging }: { project: string } & Paging) =>
+      listPage('topics', topics.list(checkProject(project)), paging),
     ListTopicSubscriptions: ({ topic, ...paging }: { topic: string } & Paging) => {
       topics.get(topic);
       const names = attached(topic).map(({ settings }) => settings().name);
-      const { items, nextPageToken } = page(names, paging);
-      return { subscriptions: items, nextPageToken };
+      return listPage('subscriptions', names, paging);
     },
     ListTopicSnapshots: ({ topic, ...paging }: { topic: string } & Paging) => {
       topics.get(topic);
       const names = snapshots.list((snapshot) => snapshot.topic === topic).map(({ name }) => name);
-      const { items, nextPageToken } = page(names, paging);
-      return { snapshots: items, nextPageToken };
+      return listPage('snapshots', names, paging);
     },
     DeleteTopic: ({ topic }: { topic: string }) => {
       topics.delete(topic);

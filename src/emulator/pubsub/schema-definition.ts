@@ -1,7 +1,7 @@
 import { avro } from '../../shared/core/schemas/avro.ts';
 import { checkMessage, type Language } from '../../shared/core/schemas/language.ts';
 import { protocolBuffers } from '../../shared/core/schemas/protobuf.ts';
-import { invalidArgument } from '../core/grpc.ts';
+import { invalidArgument, overLimit } from '../core/grpc.ts';
 
 export type Definition = { readonly type: string; readonly definition: string };
 
@@ -12,9 +12,7 @@ export function checkDefinition(schema: Definition | null | undefined): Definiti
   if (!schema) throw invalidArgument('schema is missing');
   const bytes = Buffer.byteLength(schema.definition);
   if (bytes > maxDefinitionBytes)
-    throw invalidArgument(
-      `the schema definition takes ${bytes} bytes; at most ${maxDefinitionBytes} are allowed`,
-    );
+    throw overLimit(`the schema definition takes ${bytes} bytes`, maxDefinitionBytes);
   const reason = checksFor(schema).definition(schema);
   if (reason !== undefined)
     throw invalidArgument(`the schema definition is not valid ${schema.type}: ${reason}`);

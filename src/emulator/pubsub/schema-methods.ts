@@ -1,5 +1,5 @@
 import { invalidArgument } from '../core/grpc.ts';
-import { type Paging, page } from '../core/paging.ts';
+import { listPage, type Paging } from '../core/paging.ts';
 import type { Time } from '../core/time.ts';
 import { checkName, checkProject, projectOf, taken } from './names.ts';
 import {
@@ -25,9 +25,8 @@ type WithView = { readonly view: string };
 
 const basic = (revision: Revision): Revision => ({ ...revision, definition: '' });
 
-function listPage(revisions: readonly Revision[], request: WithView & Paging) {
-  const { items, nextPageToken } = page(revisions, request);
-  return { schemas: request.view === 'FULL' ? items : items.map(basic), nextPageToken };
+function revisionsPage(revisions: readonly Revision[], request: WithView & Paging) {
+  return listPage('schemas', request.view === 'FULL' ? revisions : revisions.map(basic), request);
 }
 
 /** The handlers of google.pubsub.v1.SchemaService, keyed by RPC name. */
@@ -58,10 +57,10 @@ export function schemaMethods({ schemas, topics }: PubsubState, time: Time) {
       const newest = schemas
         .list()
         .flatMap((schema) => (projectOf(schema.name) === project ? [revisionOf(schema)] : []));
-      return listPage(newest, request);
+      return revisionsPage(newest, request);
     },
     ListSchemaRevisions: (request: Named & WithView & Paging) =>
-      listPage(schemas.get(request.name).revisions, request),
+      revisionsPage(schemas.get(request.name).revisions, request),
     CommitSchema({ name, schema }: Named & WithDefinition) {
       const current = schemas.get(name);
       const definition = checkDefinition(schema);

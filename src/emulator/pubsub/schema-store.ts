@@ -1,6 +1,6 @@
 import type { Policies } from '../core/iam.ts';
 import type { Journal } from '../core/journal.ts';
-import { checkName, missing } from './names.ts';
+import { findIn } from './names.ts';
 import type { Schema } from './schema-revisions.ts';
 
 export type Schemas = {
@@ -16,11 +16,7 @@ export type Schemas = {
 export function createSchemas(journal: Journal, policies: Policies): Schemas {
   const kind = 'pubsub/schemas';
   const schemas = new Map(journal.load<Schema>(kind));
-  const get = (name: string) => {
-    const schema = schemas.get(checkName('schemas', name));
-    if (!schema) throw missing('schema', name);
-    return schema;
-  };
+  const get = (name: string) => findIn(schemas, 'schema', name);
   return {
     has: (name) => schemas.has(name),
     get,

@@ -5,8 +5,7 @@ import {
   type Registry,
   readProtos,
   serviceOf,
-  type UnaryHandler,
-  unary,
+  unaryMethods,
 } from '../core/grpc.ts';
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
@@ -126,19 +125,8 @@ export function createPubsubEmulator(
     return found;
   };
   const quota = production ? createAdminQuota(parts.time) : undefined;
-  const charged =
-    (name: string, method: UnaryHandler<object, unknown>): UnaryHandler<object, unknown> =>
-    (request, call) => {
-      quota?.charge(name, request);
-      return method(request, call);
-    };
-  const served = (service: string, methods: object) =>
-    Object.fromEntries(
-      Object.entries(methods).map(([name, method]) => [
-        name,
-        unary(`${service}.${name}`, parts, charged(name, method)),
-      ]),
-    );
+  const served = (service: string, methods: Parameters<typeof unaryMethods>[2]) =>
+    unaryMethods(service, parts, methods, (name, { request }) => quota?.charge(name, request));
 
   const emulator: PubsubEmulator = {
     register(server) {
@@ -149,26 +137,14 @@ export function createPubsubEmulator(
         ...subscriberMethods(state, parts, exactlyOnce),
         ...snapshotMethods(state),
       };
-      addService(
-        server,
-        serviceOf(protos, 'google.pubsub.v1.Publisher'),
-        served('Publisher', publisher),
-      );
-      addService(server, serviceOf(protos, 'google.pubsub.v1.Subscriber'), {
-        ...served('Subscriber', subscriber),
-        StreamingPull,
-      });
-      addService(
-        server,
-        serviceOf(protos, 'google.pubsub.v1.SchemaService'),
-        served('SchemaService', schemaMethods(state, parts.time)),
-      );
+      const add = (service: string, handlers: Record<string, unknown>) =>
+        addService(server, serviceOf(protos, `google.pubsub.v1.${service}`), handlers);
+      add('Publisher', served('Publisher', publisher));
+      add('Subscriber', { ...served('Subscriber', subscriber), StreamingPull });
+      add('SchemaService', served('SchemaService', schemaMethods(state, parts.time)));
       const iam = iamMethods(state.policies, (name) => findResource(state, name));
-      addService(
-        server,
-        serviceOf(tasksAndIamProtos(), 'google.iam.v1.IAMPolicy'),
-        served('IAMPolicy', iam),
-      );
+      const iamService = serviceOf(tasksAndIamProtos(), 'google.iam.v1.IAMPolicy');
+      addService(server, iamService, served('IAMPolicy', iam));
     },
     rest: createRest((server) => emulator.register(server), parts.identity),
     close: state.close,

@@ -1,6 +1,7 @@
 import { invalidArgument, unimplemented } from '../core/grpc.ts';
 import { checkedExports, type Exports, exportFields } from './exports.ts';
 import { parseFilter } from './filter.ts';
+import { msOf } from './messages.ts';
 import { within } from './ranges.ts';
 
 export type Duration = { readonly seconds: string; readonly nanos: number };
@@ -47,8 +48,6 @@ const ranges = {
   backoffMs: [0, 600_000],
 } as const;
 
-export const msOfDuration = ({ seconds, nanos }: Duration): number =>
-  Number(seconds) * 1_000 + nanos / 1_000_000;
 const duration = (seconds: number): Duration => ({ seconds: String(seconds), nanos: 0 });
 
 /** Validates subscription settings, and fills in defaults (`docs/internals/facts.md` A.3, A.5). */
@@ -58,7 +57,8 @@ export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
   const ackDeadlineSeconds = asked.ackDeadlineSeconds || 10;
   within('ack_deadline_seconds', ackDeadlineSeconds, ranges.ackDeadlineSeconds);
   checkRetention(retention);
-  checkExpiration(asked.expirationPolicy);
+  // A policy without a ttl means that the subscription never expires.
+  checkDuration('expiration_policy.ttl', asked.expirationPolicy?.ttl, ranges.expirationSeconds);
   parseFilter(asked.filter);
   const exported = { ...asked, ...checkedExports(asked) };
   checkDelivery(exported);
@@ -77,14 +77,16 @@ export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
   };
 }
 
-export function checkRetention(retention: Duration | null): void {
-  if (retention)
-    within(
-      'message_retention_duration in seconds',
-      msOfDuration(retention) / 1_000,
-      ranges.retentionSeconds,
-    );
+function checkDuration(
+  field: string,
+  given: Duration | null | undefined,
+  range: readonly [number, number],
+): void {
+  if (given) within(`${field} in seconds`, msOf(given) / 1_000, range);
 }
+
+export const checkRetention = (retention: Duration | null): void =>
+  checkDuration('message_retention_duration', retention, ranges.retentionSeconds);
 
 function refuseUnsupported(asked: SubscriptionSettings): void {
   const given = asked as SubscriptionSettings & Record<string, unknown>;
@@ -121,18 +123,6 @@ function checkPushConfig(config: PushConfig | null): void {
   }
 }
 
-/**
- * Validates an expiration policy. A policy without a ttl means that the subscription never expires.
- */
-function checkExpiration(policy: SubscriptionSettings['expirationPolicy']): void {
-  if (policy?.ttl)
-    within(
-      'expiration_policy.ttl in seconds',
-      msOfDuration(policy.ttl) / 1_000,
-      ranges.expirationSeconds,
-    );
-}
-
 function deadLetterPolicy({
   deadLetterTopic,
   maxDeliveryAttempts,
@@ -144,11 +134,11 @@ function deadLetterPolicy({
 
 function retryPolicy({ minimumBackoff, maximumBackoff }: RetryPolicy): RetryPolicy {
   const [least, most] = [minimumBackoff ?? duration(10), maximumBackoff ?? duration(600)];
-  within('minimum_backoff in ms', msOfDuration(least), ranges.backoffMs);
-  within('maximum_backoff in ms', msOfDuration(most), ranges.backoffMs);
-  if (msOfDuration(least) > msOfDuration(most)) {
+  within('minimum_backoff in ms', msOf(least), ranges.backoffMs);
+  within('maximum_backoff in ms', msOf(most), ranges.backoffMs);
+  if (msOf(least) > msOf(most)) {
     throw invalidArgument(
-      `minimum_backoff is ${msOfDuration(least)} ms, longer than maximum_backoff with ${msOfDuration(most)} ms`,
+      `minimum_backoff is ${msOf(least)} ms, longer than maximum_backoff with ${msOf(most)} ms`,
     );
   }
   return { minimumBackoff: least, maximumBackoff: most };
@@ -192,8 +182,5 @@ export function updated(
  */
 export function backoffMs(policy: RetryPolicy | null, failures: number): number {
   if (!policy?.minimumBackoff || !policy.maximumBackoff) return 0;
-  return Math.min(
-    msOfDuration(policy.minimumBackoff) * 2 ** (failures - 1),
-    msOfDuration(policy.maximumBackoff),
-  );
+  return Math.min(msOf(policy.minimumBackoff) * 2 ** (failures - 1), msOf(policy.maximumBackoff));
 }

@@ -1,8 +1,8 @@
 import { failedPrecondition, invalidArgument } from '../core/grpc.ts';
-import { type Paging, page } from '../core/paging.ts';
+import { listPage, type Paging } from '../core/paging.ts';
 import { msOf, type Timestamp } from './messages.ts';
 import { checkProject, type Mask, projectOf } from './names.ts';
-import type { SnapshotSettings } from './snapshots.ts';
+import type { CreateSnapshotRequest, SnapshotSettings } from './snapshots.ts';
 import type { PubsubState } from './state.ts';
 import type { Subscription } from './subscription.ts';
 
@@ -11,9 +11,6 @@ type SeekRequest = {
   readonly subscription: string;
   readonly time?: Timestamp | null;
   readonly snapshot?: string;
-};
-type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & {
-  readonly subscription: string;
 };
 
 /** The snapshot and seek handlers of google.pubsub.v1.Subscriber, keyed by RPC name. */
@@ -42,11 +39,8 @@ export function snapshotMethods({ topics, snapshots, find }: PubsubState) {
     GetSnapshot: ({ snapshot }: { snapshot: string }) => snapshots.get(snapshot),
     ListSnapshots: ({ project, ...paging }: { project: string } & Paging) => {
       checkProject(project);
-      const { items, nextPageToken } = page(
-        snapshots.list(({ name }) => projectOf(name) === project),
-        paging,
-      );
-      return { snapshots: items, nextPageToken };
+      const all = snapshots.list(({ name }) => projectOf(name) === project);
+      return listPage('snapshots', all, paging);
     },
     UpdateSnapshot: ({ snapshot, updateMask }: { snapshot: SnapshotSettings | null } & Mask) => {
       if (!snapshot) throw invalidArgument('snapshot is missing');

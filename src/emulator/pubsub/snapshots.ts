@@ -5,7 +5,7 @@ import type { Journal } from '../core/journal.ts';
 import type { Time } from '../core/time.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
 import { msOf, type PubsubMessage, type Timestamp, timestampOf } from './messages.ts';
-import { checkName, deletedTopic, missing, projectOf, taken } from './names.ts';
+import { checkName, deletedTopic, findIn, projectOf, taken } from './names.ts';
 
 /** A snapshot in its wire format. */
 export type SnapshotSettings = {
@@ -15,17 +15,17 @@ export type SnapshotSettings = {
   readonly labels: Readonly<Record<string, string>>;
 };
 
+export type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & {
+  readonly subscription: string;
+};
+
 export type Snapshots = {
   /**
    * Creates a snapshot that holds a subscription's unacked messages (given oldest first), and every
    * message published to the topic from now on.
    */
   create(
-    asked: {
-      readonly name: string;
-      readonly subscription: string;
-      readonly labels: SnapshotSettings['labels'];
-    },
+    asked: CreateSnapshotRequest,
     topic: string,
     unacked: readonly PubsubMessage[],
   ): SnapshotSettings;
@@ -56,11 +56,7 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
   const kind = 'pubsub/snapshots';
   const snapshots = new Map<string, Snapshot>();
 
-  const find = (name: string): Snapshot => {
-    const snapshot = snapshots.get(checkName('snapshots', name));
-    if (!snapshot) throw missing('snapshot', name);
-    return snapshot;
-  };
+  const find = (name: string) => findIn(snapshots, 'snapshot', name);
   const drop = (name: string) => {
     const { log, cancelExpiry } = find(name);
     cancelExpiry();

@@ -1,17 +1,15 @@
 import { type CallParts, notFound } from '../core/grpc.ts';
 import { createPolicies, type Policies } from '../core/iam.ts';
-import type { Identity } from '../core/oidc.ts';
 import { createHeadStart, type HeadStart } from './head-start.ts';
 import { createHistory, type History } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
-import { checkName } from './names.ts';
-import type { PushLimits } from './push-limits.ts';
+import { findIn, missing } from './names.ts';
 import { createSchemas, type Schemas } from './schema-store.ts';
 import { createSerials } from './serials.ts';
 import type { SubscriptionSettings } from './settings.ts';
 import { createSnapshots, type Snapshots } from './snapshots.ts';
 import { streamsEnded } from './streaming.ts';
-import { createSubscription, noSubscription, type Subscription } from './subscription.ts';
+import { createSubscription, type Subscription, type SubscriptionParts } from './subscription.ts';
 import { createTopics, type Topics } from './topics.ts';
 
 /** The complete state of the Pub/Sub service. */
@@ -32,12 +30,8 @@ export type PubsubState = {
   close(): void;
 };
 
-export type StateParts = CallParts & {
-  readonly identity: Identity;
-  readonly keyBatch: number;
-  readonly production: boolean;
-  readonly pushLimits?: PushLimits | undefined;
-};
+export type StateParts = CallParts &
+  Pick<SubscriptionParts, 'identity' | 'keyBatch' | 'production' | 'pushLimits'>;
 
 /** Creates the Pub/Sub state, and loads whatever was saved in the data folder. */
 export function createState(parts: StateParts): PubsubState {
@@ -58,7 +52,7 @@ export function createState(parts: StateParts): PubsubState {
 
   const unsubscribe = (name: string) => {
     const subscription = subscriptions.get(name);
-    subscription?.close(noSubscription(name));
+    subscription?.close(missing('subscription', name));
     subscription?.backlog.clear();
     subscriptions.delete(name);
     journal.delete(kind, name);
@@ -97,8 +91,7 @@ export function createState(parts: StateParts): PubsubState {
     history,
     headStart,
     find(name) {
-      const found = subscriptions.get(checkName('subscriptions', name));
-      if (!found) throw noSubscription(name);
+      const found = findIn(subscriptions, 'subscription', name);
       found.touch();
       return found;
     },

@@ -11,6 +11,7 @@ import {
 import type { Backlog } from './backlog.ts';
 import type { Consumer } from './delivery.ts';
 import { createHeldAnswers } from './head-start.ts';
+import { within } from './ranges.ts';
 import { checkMade } from './serials.ts';
 import type { LimitLifetime } from './stream-lifetime.ts';
 import type { Source } from './subscription.ts';
@@ -90,7 +91,7 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     bytes: limit(first.maxOutstandingBytes),
   };
   let deadlineSeconds = first.streamAckDeadlineSeconds;
-  let outstanding = { messages: 0, bytes: 0 };
+  const outstanding = { messages: 0, bytes: 0 };
   const site = { rpc, resource: first.subscription };
   const answers = createHeldAnswers(source.headStart, (next) => call.cancelled || call.write(next));
   // From protocol version 1, a client abandons a stream that does not answer its keep-alives.
@@ -133,15 +134,13 @@ function createStream(call: PullStream, first: StreamingPullRequest, parts: Open
     }),
     leaseMs: () => (deadlineSeconds || settings().ackDeadlineSeconds) * 1_000,
     deliver(deliveries) {
-      const bytes = deliveries.reduce((sum, delivery) => sum + delivery.bytes, 0);
-      outstanding = {
-        messages: outstanding.messages + deliveries.length,
-        bytes: outstanding.bytes + bytes,
-      };
+      outstanding.messages += deliveries.length;
+      for (const { bytes } of deliveries) outstanding.bytes += bytes;
       answer({ receivedMessages: deliveries });
     },
     settled: (bytes) => {
-      outstanding = { messages: outstanding.messages - 1, bytes: outstanding.bytes - bytes };
+      outstanding.messages -= 1;
+      outstanding.bytes -= bytes;
     },
   };
   return {
@@ -214,8 +213,8 @@ function applyAcks(
     throw invalidArgument(
       `modify_deadline_ack_ids has ${modifyDeadlineAckIds.length} items and modify_deadline_seconds ${modifyDeadlineSeconds.length}; they must match`,
     );
-  const deadlinesMs = modifyDeadlineSeconds.map(
-    (seconds) => checkedSeconds('modify_deadline_seconds', seconds) * 1_000,
+  const deadlinesMs = modifyDeadlineSeconds.map((seconds) =>
+    deadlineMsOf('modify_deadline_seconds', seconds),
   );
   const confirmed = (ids: readonly string[], apply: (ackId: string, index: number) => boolean) => {
     const counted = new Set(ids.filter(apply));
@@ -231,15 +230,14 @@ function applyAcks(
   ];
 }
 
-export function checkedSeconds(field: string, seconds: number): number {
-  if (!(seconds >= 0 && seconds <= 600))
-    throw invalidArgument(`${field} is ${seconds}; it must be from 0 to 600`);
-  return seconds;
+/** Validates a new ack deadline, and converts it to ms. */
+export function deadlineMsOf(field: string, seconds: number): number {
+  within(field, seconds, [0, 600]);
+  return seconds * 1_000;
 }
 
 function checkDeadline(seconds: number): void {
-  if (seconds !== 0 && !(seconds >= 10 && seconds <= 600))
-    throw invalidArgument(`stream_ack_deadline_seconds is ${seconds}; it must be from 10 to 600`);
+  if (seconds !== 0) within('stream_ack_deadline_seconds', seconds, [10, 600]);
 }
 
 /** Parses a flow control limit. Zero or less means unlimited. */

@@ -1,13 +1,13 @@
 import type { ServerUnaryCall } from '@grpc/grpc-js';
-import { type CallParts, invalidArgument } from '../core/grpc.ts';
-import { type Paging, page } from '../core/paging.ts';
+import { type CallParts, invalidArgument, overLimit } from '../core/grpc.ts';
+import { listPage, type Paging } from '../core/paging.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
 import { checkName, checkProject, type Mask, projectOf, taken } from './names.ts';
 import { pull } from './pull.ts';
 import { checkMade } from './serials.ts';
 import { normalized, type PushConfig, type SubscriptionSettings, updated } from './settings.ts';
 import type { PubsubState } from './state.ts';
-import { checkedSeconds } from './streaming.ts';
+import { deadlineMsOf } from './streaming.ts';
 import type { Subscription } from './subscription.ts';
 
 type Named = { readonly subscription: string };
@@ -66,8 +66,7 @@ export function subscriberMethods(
       const all = [...subscriptions.values()]
         .map(({ settings }) => shown(settings()))
         .filter(({ name }) => projectOf(name) === checkProject(project));
-      const { items, nextPageToken } = page(all, paging);
-      return { subscriptions: items, nextPageToken };
+      return listPage('subscriptions', all, paging);
     },
     DeleteSubscription: ({ subscription }: Named) => {
       find(subscription);
@@ -106,10 +105,8 @@ export function subscriberMethods(
     Acknowledge: ({ subscription, ackIds }: AckIds) => {
       const found = find(subscription);
       checkAckIds(found, ackIds);
-      return answerTo(
-        found,
-        ackIds.filter((ackId) => !found.backlog.acknowledge(ackId)),
-      );
+      const stale = ackIds.filter((ackId) => !found.backlog.acknowledge(ackId));
+      return answerTo(found, stale);
     },
     ModifyAckDeadline: ({
       subscription,
@@ -118,11 +115,9 @@ export function subscriberMethods(
     }: AckIds & { ackDeadlineSeconds: number }) => {
       const found = find(subscription);
       checkAckIds(found, ackIds);
-      const ms = checkedSeconds('ack_deadline_seconds', ackDeadlineSeconds) * 1_000;
-      return answerTo(
-        found,
-        ackIds.filter((ackId) => !found.backlog.modifyDeadline(ackId, ms)),
-      );
+      const ms = deadlineMsOf('ack_deadline_seconds', ackDeadlineSeconds);
+      const stale = ackIds.filter((ackId) => !found.backlog.modifyDeadline(ackId, ms));
+      return answerTo(found, stale);
     },
   };
 }
@@ -130,8 +125,7 @@ export function subscriberMethods(
 function checkAckIds({ settings }: Subscription, ackIds: readonly string[]): void {
   if (ackIds.length === 0) throw invalidArgument('ack_ids is empty');
   const bytes = ackIds.reduce((sum, ackId) => sum + Buffer.byteLength(ackId), 0);
-  if (bytes > ackRequestBytes)
-    throw invalidArgument(`ack_ids takes ${bytes} bytes; at most ${ackRequestBytes} are allowed`);
+  if (bytes > ackRequestBytes) throw overLimit(`ack_ids takes ${bytes} bytes`, ackRequestBytes);
   // Under exactly-once delivery, a malformed id is reported among the stale ids instead.
   if (!settings().enableExactlyOnceDelivery) checkMade('ack_ids', ackIds);
 }

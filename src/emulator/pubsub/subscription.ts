@@ -1,22 +1,16 @@
-import type { Faults } from '../core/faults.ts';
 import { failedPrecondition, type RpcError } from '../core/grpc.ts';
 import type { Journal } from '../core/journal.ts';
-import type { Identity } from '../core/oidc.ts';
-import type { Time } from '../core/time.ts';
 import { type Backlog, createBacklog } from './backlog.ts';
 import { deadLetterAttributes } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';
 import type { HeadStart } from './head-start.ts';
-import type { History } from './history.ts';
 import { idleTimer } from './idle.ts';
 import type { Item } from './items.ts';
-import type { PubsubMessage } from './messages.ts';
-import { missing } from './names.ts';
+import { msOf, type PubsubMessage } from './messages.ts';
 import { OpenCalls } from './open-calls.ts';
-import { startPush } from './push.ts';
-import type { PushLimits } from './push-limits.ts';
+import { type PushParts, startPush } from './push.ts';
 import type { Serials } from './serials.ts';
-import { type Duration, msOfDuration, type SubscriptionSettings } from './settings.ts';
+import type { Duration, SubscriptionSettings } from './settings.ts';
 
 /** The part of a subscription that a StreamingPull or a Pull uses. */
 export type Source = {
@@ -48,16 +42,9 @@ export type Subscription = Source & {
   close(error: RpcError): void;
 };
 
-export type SubscriptionParts = {
-  readonly time: Time;
-  readonly faults: Faults;
+export type SubscriptionParts = Omit<PushParts, 'settings' | 'acked'> & {
   readonly journal: Journal;
-  readonly history: History;
-  readonly headStart: HeadStart;
   readonly serials: Serials;
-  readonly identity: Identity;
-  readonly production: boolean;
-  readonly pushLimits?: PushLimits | undefined;
   readonly keyBatch: number;
   readonly publishDead: (topic: string, item: Item, attributes: Record<string, string>) => boolean;
   readonly topicRetention: (topic: string) => Duration | null;
@@ -69,27 +56,14 @@ export function createSubscription(
   initial: SubscriptionSettings,
   parts: SubscriptionParts,
 ): Subscription {
-  const {
-    time,
-    faults,
-    journal,
-    history,
-    serials,
-    keyBatch,
-    publishDead,
-    topicRetention,
-    expired,
-  } = parts;
+  const { time, serials, keyBatch, publishDead, topicRetention, expired } = parts;
   const { name } = initial;
   let current = initial;
   const matches = parseFilter(initial.filter);
   const settings = () => current;
   const calls = new OpenCalls();
   const backlog = createBacklog({
-    time,
-    faults,
-    journal,
-    history,
+    ...parts,
     nextAckId: serials.nextAckId,
     settings,
     retentionMs: () => longestMs(current.messageRetentionDuration, topicRetention(current.topic)),
@@ -99,8 +73,7 @@ export function createSubscription(
   });
   const idle = idleTimer({
     time,
-    ttlMs: () =>
-      current.expirationPolicy?.ttl ? msOfDuration(current.expirationPolicy.ttl) : undefined,
+    ttlMs: () => (current.expirationPolicy?.ttl ? msOf(current.expirationPolicy.ttl) : undefined),
     isInUse: () => [...calls].some(({ kind }) => kind === 'stream'),
     expired: () => expired(name),
   });
@@ -164,7 +137,6 @@ export function createSubscription(
 }
 
 const longestMs = (...durations: readonly (Duration | null)[]) =>
-  Math.max(...durations.map((duration) => (duration ? msOfDuration(duration) : 0)));
+  Math.max(...durations.map((duration) => (duration ? msOf(duration) : 0)));
 
 const detachedError = () => failedPrecondition('the subscription is detached from its topic');
-export const noSubscription = (name: string): RpcError => missing('subscription', name);

@@ -3,11 +3,17 @@ import type { Journal } from '../core/journal.ts';
 import type { Time } from '../core/time.ts';
 import type { History } from './history.ts';
 import { createMessageLog, type MessageLog } from './message-log.ts';
-import { checkPublish, type MessageContent, type PubsubMessage, timestampOf } from './messages.ts';
-import { checkName, missing, projectOf, taken } from './names.ts';
+import {
+  checkPublish,
+  type MessageContent,
+  msOf,
+  type PubsubMessage,
+  timestampOf,
+} from './messages.ts';
+import { checkName, findIn, projectOf, taken } from './names.ts';
 import type { Schemas } from './schema-store.ts';
 import type { Serials } from './serials.ts';
-import { type Duration, msOfDuration } from './settings.ts';
+import type { Duration } from './settings.ts';
 import { checkSchemaSettings, deletedSchema, validated } from './topic-schema.ts';
 import { normalizedTopic, type TopicSettings, updatedTopic } from './topic-settings.ts';
 
@@ -62,14 +68,10 @@ export function createTopics({
   const topics = new Map<string, Topic>();
   let lastPublishMs = 0;
 
-  const find = (name: string): Topic => {
-    const topic = topics.get(checkName('topics', name));
-    if (!topic) throw missing('topic', name);
-    return topic;
-  };
+  const find = (name: string) => findIn(topics, 'topic', name);
   const keepRetained = ({ settings, log }: Topic) => {
     const { messageRetentionDuration: retention } = settings;
-    log.dropUntil(retention ? time.nowMs() - msOfDuration(retention) : Number.POSITIVE_INFINITY);
+    log.dropUntil(retention ? time.nowMs() - msOf(retention) : Number.POSITIVE_INFINITY);
   };
   const store = (settings: TopicSettings, log = createMessageLog(journal, settings.name)) => {
     const topic = { settings, log };

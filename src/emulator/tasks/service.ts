@@ -1,11 +1,10 @@
-import type { ServerUnaryCall } from '@grpc/grpc-js';
 import {
   addService,
   type CallParts,
   invalidArgument,
   type Registry,
   serviceOf,
-  unary,
+  unaryMethods,
 } from '../core/grpc.ts';
 import { type Binding, iamMethods, tasksAndIamProtos } from '../core/iam.ts';
 import { createIdentity, type Identity } from '../core/oidc.ts';
@@ -71,21 +70,17 @@ export function createTasksEmulator({
     ...iamMethods(queues.policies, queues.find),
   };
   let calls = 0;
-  const handlers = Object.entries<(request: never) => unknown>(methods).map(([name, method]) => [
-    name,
-    unary(`CloudTasks.${name}`, parts, (request: never, call: ServerUnaryCall<never, unknown>) => {
-      calls += 1;
-      checkRpcDeadline(call.getDeadline());
-      return method(request);
-    }),
-  ]);
+  const handlers = unaryMethods('CloudTasks', parts, methods, (_, call) => {
+    calls += 1;
+    checkRpcDeadline(call.getDeadline());
+  });
   return {
     ...inspect(queues),
     register: (server) =>
       addService(
         server,
         serviceOf(tasksAndIamProtos(), 'google.cloud.tasks.v2.CloudTasks'),
-        Object.fromEntries(handlers),
+        handlers,
       ),
     serveAppEngine(url, scope) {
       appEngine.serve(url, scope);

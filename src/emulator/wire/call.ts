@@ -172,11 +172,7 @@ export class WireCall extends EventEmitter {
 
   #takeRequest(request: object): void {
     if (this.#method.requestStream) this.emit('data', request);
-    else if (this.request)
-      throw new RpcError(
-        status.UNIMPLEMENTED,
-        `${this.#method.path} takes one request, and got a second`,
-      );
+    else if (this.request) throw this.#notOneRequest('a second');
     else this.request = request;
   }
 
@@ -186,11 +182,12 @@ export class WireCall extends EventEmitter {
       throw new RpcError(status.INTERNAL, `the call of ${this.#method.path} ends within a request`);
     if (this.#method.requestStream) this.emit('end');
     else if (this.request) this.#batches.run(() => this.#handle());
-    else
-      throw new RpcError(
-        status.UNIMPLEMENTED,
-        `${this.#method.path} takes one request, and got none`,
-      );
+    else throw this.#notOneRequest('none');
+  }
+
+  #notOneRequest(got: string): RpcError {
+    const message = `${this.#method.path} takes one request, and got ${got}`;
+    return new RpcError(status.UNIMPLEMENTED, message);
   }
 
   #fail(error: unknown): void {

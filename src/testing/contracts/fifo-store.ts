@@ -344,13 +344,7 @@ function assertPlace(
 }
 
 /** The due parked messages, sorted by stream, because a store may begin with any stream. */
-async function dueOf(
-  store: FifoStore,
-  consumer: string,
-  nowMs: number,
-  after?: string,
-): Promise<(StreamPosition & Pick<Parked, 'dueAtMs'>)[]> {
-  const found = [];
-  for await (const place of store.due(consumer, nowMs, after)) found.push(place);
+async function dueOf(store: FifoStore, consumer: string, nowMs: number, after?: string) {
+  const found = await Array.fromAsync(store.due(consumer, nowMs, after));
   return found.sort((a, b) => (a.stream < b.stream ? -1 : 1));
 }

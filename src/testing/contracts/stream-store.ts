@@ -304,9 +304,7 @@ export function streamStoreContract<Transaction>(
       });
     });
     assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', 'b']);
-    const due: string[] = [];
-    for await (const stream of streams.dueStreams(endOfTimeMs)) due.push(stream);
-    assert.deepEqual(due, ['s']);
+    assert.deepEqual(await dueOf(streams, endOfTimeMs), ['s']);
   });
 
   test('entries that the filter of dueUnordered refuses are left out, and do not count towards the limit', async () => {
@@ -457,7 +455,5 @@ const dueOf = (streams: StreamStore<never>, nowMs: number, after?: string) =>
   sorted(streams.dueStreams(nowMs, after));
 
 async function sorted(streams: AsyncIterable<string> | Iterable<string>): Promise<string[]> {
-  const found: string[] = [];
-  for await (const stream of streams) found.push(stream);
-  return found.sort();
+  return (await Array.fromAsync(streams)).sort();
 }
