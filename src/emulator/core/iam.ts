@@ -20,28 +20,24 @@ export const tasksAndIamProtos = (): Protos => readProtos('@google-cloud/tasks')
  * The IAM policies of one service, by the names of their resources. Only a strict emulator enforces
  * them.
  */
-export type Policies = {
-  get(resource: string): Policy;
-  set(resource: string, policy: Policy): void;
-  /**
-   * Called when a resource is deleted, so that a new resource of the same name starts without a
-   * policy.
-   */
-  drop(resource: string): void;
-};
+export type Policies = ReturnType<typeof createPolicies>;
 
 const noPolicy: Policy = { version: 0, bindings: [], auditConfigs: [], etag: Buffer.from('0') };
 
 /** Creates a service's store of IAM policies, and loads any policies saved in the data folder. */
-export function createPolicies(kind: string, journal: Journal): Policies {
+export function createPolicies(kind: string, journal: Journal) {
   const policies = new Map(journal.load<Policy>(kind));
   return {
-    get: (resource) => policies.get(resource) ?? noPolicy,
-    set(resource, policy) {
+    get: (resource: string): Policy => policies.get(resource) ?? noPolicy,
+    set(resource: string, policy: Policy): void {
       policies.set(resource, policy);
       journal.put(kind, resource, policy);
     },
-    drop(resource) {
+    /**
+     * Called when a resource is deleted, so that a new resource of the same name starts without a
+     * policy.
+     */
+    drop(resource: string): void {
       if (policies.delete(resource)) journal.delete(kind, resource);
     },
   };

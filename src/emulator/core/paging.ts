@@ -42,6 +42,8 @@ function sizeOf({ pageSize }: Paging, maxSize: number): number {
   return Math.min(pageSize || maxSize, maxSize);
 }
 
+const maxListPage = 1_000;
+
 const foreignToken = (token: string) =>
   invalidArgument(`page_token "${token}" was not issued by this service`);
 
@@ -52,7 +54,7 @@ const foreignToken = (token: string) =>
  */
 export function listPage(member: string, all: readonly unknown[], paging: Paging): object {
   const from = Number(paging.pageToken);
-  const end = from + sizeOf(paging, 1_000);
+  const end = from + sizeOf(paging, maxListPage);
   if (!Number.isSafeInteger(from) || from < 0) throw foreignToken(paging.pageToken);
   return { [member]: all.slice(from, end), nextPageToken: end < all.length ? String(end) : '' };
 }

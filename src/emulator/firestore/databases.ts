@@ -4,20 +4,12 @@ import { databaseJournal, type KeptDatabase, keptDatabases } from './journaled.t
 import { checkDatabase, checkParent, databaseOf } from './paths.ts';
 
 /** All databases. A database is created on first use. */
-export type Databases = {
-  named(name: string): Database;
-  /** The database that contains `parent`, which is a document or the database's document root. */
-  above(parent: string): Database;
-  known(): ReadonlyMap<string, Database>;
-  close(): void;
-  /** Deletes the named database, or all databases, including persisted data. */
-  reset(name?: string): void;
-};
+export type Databases = ReturnType<typeof createDatabases>;
 
 export type DatabasesParts = CallParts &
   Pick<DatabaseParts, 'lockTimeoutMs' | 'production' | 'countCommit'>;
 
-export function createDatabases({ faults, journal, ...parts }: DatabasesParts): Databases {
+export function createDatabases({ faults, journal, ...parts }: DatabasesParts) {
   const databases = new Map<string, Database>();
   const open = (name: string, kept?: KeptDatabase): Database => {
     const abortsNext = () =>
@@ -31,16 +23,18 @@ export function createDatabases({ faults, journal, ...parts }: DatabasesParts): 
   for (const kept of keptDatabases(journal)) open(kept.name, kept);
   return {
     named,
-    above(parent) {
+    /** The database that contains `parent`, which is a document or the database's document root. */
+    above(parent: string): Database {
       const name = databaseOf(parent);
       checkParent(name, parent);
       return named(name);
     },
-    known: () => databases,
-    close() {
+    known: (): ReadonlyMap<string, Database> => databases,
+    close(): void {
       for (const { close } of databases.values()) close();
     },
-    reset(only) {
+    /** Deletes the named database, or all databases, including persisted data. */
+    reset(only?: string): void {
       for (const [name, { erase }] of [...databases]) {
         if (only !== undefined && name !== only) continue;
         erase();

@@ -32,24 +32,10 @@ type Collection = {
   readonly orders: Map<string, OrderIndex>;
 };
 
-export type Documents = {
-  get(name: string): StoredDocument | undefined;
-  /**
-   * The documents of the collections that a query searches. Documents that fail the `equalities`
-   * filters may or may not be included, so the caller must still filter.
-   */
-  scan(scope: Scope, equalities?: readonly TextEquality[]): Iterable<StoredDocument>;
-  /** The candidate documents of a query, in the query's order; `undefined` if `scan` is faster. */
-  inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined;
-  apply(changes: Iterable<Change>): void;
-  /** The full names of the non-empty collections at any depth below a path. */
-  collectionsBelow(path: string): string[];
-  all(): Iterable<StoredDocument>;
-  count(): number;
-};
+export type Documents = ReturnType<typeof createDocuments>;
 
 /** Stores the current version of each document. */
-export function createDocuments(kept: readonly StoredDocument[] = []): Documents {
+export function createDocuments(kept: readonly StoredDocument[] = []) {
   const collections = new Map<string, Collection>();
 
   const inCollections = (scope: Scope): Collection[] => {
@@ -75,12 +61,18 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
   for (const document of kept)
     applyOne({ name: document.name, before: undefined, after: document });
   return {
-    get: (name) => collections.get(parentOf(name))?.documents.get(name),
-    *scan(scope, equalities = []) {
+    get: (name: string): StoredDocument | undefined =>
+      collections.get(parentOf(name))?.documents.get(name),
+    /**
+     * The documents of the collections that a query searches. Documents that fail the `equalities`
+     * filters may or may not be included, so the caller must still filter.
+     */
+    *scan(scope: Scope, equalities: readonly TextEquality[] = []): Iterable<StoredDocument> {
       for (const { documents, index } of inCollections(scope))
         yield* (index.candidates(equalities) ?? documents).values();
     },
-    inOrder(plan) {
+    /** The candidate documents of a query, in the query's order; `undefined` if `scan` is faster. */
+    inOrder(plan: QueryPlan): Iterable<StoredDocument> | undefined {
       const [collection, ...others] = inCollections(plan.scope);
       const count = plan.offset + plan.limit;
       if (
@@ -103,15 +95,17 @@ export function createDocuments(kept: readonly StoredDocument[] = []): Documents
       if (orders.size > maxOrderIndexes) orders.delete(oldest);
       return order.within(plan.position);
     },
-    apply(changes) {
+    apply(changes: Iterable<Change>): void {
       for (const change of changes) applyOne(change);
     },
-    collectionsBelow: (path) =>
+    /** The full names of the non-empty collections at any depth below a path. */
+    collectionsBelow: (path: string): string[] =>
       [...collections.keys()].filter((name) => name.startsWith(`${path}/`)),
-    *all() {
+    *all(): Iterable<StoredDocument> {
       for (const { documents } of collections.values()) yield* documents.values();
     },
-    count: () => collections.values().reduce((sum, { documents }) => sum + documents.size, 0),
+    count: (): number =>
+      collections.values().reduce((sum, { documents }) => sum + documents.size, 0),
   };
 }
 

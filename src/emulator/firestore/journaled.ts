@@ -28,16 +28,7 @@ export type KeptDatabase = {
 };
 
 /** Persists the changes of one database. */
-export type DatabaseJournal = {
-  commit(changes: Iterable<Change>, committedAtMicros: number): void;
-  remember(outcome: KeptOutcome): void;
-  forget(transactionId: string): void;
-  /**
-   * Deletes the saved records of the database and of the given documents, but keeps the saved
-   * responses to commits.
-   */
-  erase(documents: Iterable<StoredDocument>): void;
-};
+export type DatabaseJournal = ReturnType<typeof databaseJournal>;
 
 const kinds = {
   databases: 'firestore databases',
@@ -47,19 +38,23 @@ const kinds = {
 
 type OutcomeRecord = KeptOutcome & { readonly database: string };
 
-export function databaseJournal(journal: Journal, database: string): DatabaseJournal {
+export function databaseJournal(journal: Journal, database: string) {
   return {
-    commit(changes, committedAtMicros) {
+    commit(changes: Iterable<Change>, committedAtMicros: number): void {
       journal.put(kinds.databases, database, committedAtMicros);
       for (const { name, before, after } of changes) {
         if (after) journal.put(kinds.documents, name, after);
         else if (before) journal.delete(kinds.documents, name);
       }
     },
-    remember: (outcome) =>
+    remember: (outcome: KeptOutcome): void =>
       journal.put(kinds.outcomes, outcome.id, { ...outcome, database } satisfies OutcomeRecord),
-    forget: (transactionId) => journal.delete(kinds.outcomes, transactionId),
-    erase(documents) {
+    forget: (transactionId: string): void => journal.delete(kinds.outcomes, transactionId),
+    /**
+     * Deletes the saved records of the database and of the given documents, but keeps the saved
+     * responses to commits.
+     */
+    erase(documents: Iterable<StoredDocument>): void {
       journal.delete(kinds.databases, database);
       for (const { name } of documents) journal.delete(kinds.documents, name);
     },

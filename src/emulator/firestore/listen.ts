@@ -53,14 +53,6 @@ type Target = {
 };
 type ListenCall = ServerDuplexStream<ListenRequest, ListenAnswer>;
 
-export type Listens = {
-  open(call: ListenCall): void;
-  /** The document names or the collection path that each open listener watches. */
-  targets(): string[];
-  /** Ends every stream with UNAVAILABLE. */
-  end(): void;
-};
-
 export type ListenParts = {
   readonly databases: Databases;
   readonly calls: CallParts;
@@ -76,15 +68,17 @@ const rpc = 'Firestore.Listen';
  */
 const heartbeatMs = 45_000;
 
-export function createListens(parts: ListenParts): Listens {
+export function createListens(parts: ListenParts) {
   const streams = new Set<ListenStream>();
   return {
-    open(call) {
+    open(call: ListenCall): void {
       const stream = openStream(call, parts, () => streams.delete(stream));
       streams.add(stream);
     },
-    targets: () => [...streams].flatMap((stream) => stream.targets()),
-    end() {
+    /** The document names or the collection path that each open listener watches. */
+    targets: (): string[] => [...streams].flatMap((stream) => stream.targets()),
+    /** Ends every stream with UNAVAILABLE. */
+    end(): void {
       for (const { fail } of [...streams])
         fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
     },

@@ -6,11 +6,7 @@ import type { StoredDocument } from './values.ts';
  * A collection's documents, kept sorted in a query's order so that the first rows are found without
  * a full sort.
  */
-export type OrderIndex = {
-  replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
-  /** Iterates in order over the documents inside the query's range. */
-  within(position: QueryPlan['position']): Iterable<StoredDocument>;
-};
+export type OrderIndex = ReturnType<typeof createOrderIndex>;
 
 /** Rows are stored in blocks of about this size, so that an insert shifts few rows. */
 const blockRows = 512;
@@ -18,7 +14,7 @@ const blockRows = 512;
 export function createOrderIndex(
   { sortable, compare }: QueryPlan,
   documents: Iterable<StoredDocument>,
-): OrderIndex {
+) {
   const rows = Array.from(documents, sortable).filter((row) => row !== undefined);
   const sorted = rows.sort(compare);
   const blocks: Row[][] = [];
@@ -47,12 +43,13 @@ export function createOrderIndex(
     if (block.length === 0) blocks.splice(at, 1);
   };
   return {
-    replace(before, after) {
+    replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void {
       const [old, next] = [before && sortable(before), after && sortable(after)];
       if (old) remove(old);
       if (next) add(next);
     },
-    *within(position) {
+    /** Iterates in order over the documents inside the query's range. */
+    *within(position: QueryPlan['position']): Iterable<StoredDocument> {
       const isReached = ({ document }: Row) => position(document) !== 'before';
       const first = firstIndex(blocks, (block) => isReached(block.at(-1) as Row));
       for (const block of blocks.slice(first))

@@ -15,22 +15,7 @@ export const mostMebibytes = 8;
  * The document versions that commits have replaced or deleted. A commit only appends to this log;
  * reads at a past time do all the searching.
  */
-export type Past = {
-  note(changes: Iterable<Change>, commitAtMicros: number): void;
-  /** The earliest read time for which the old versions of all documents are still available. */
-  knownSinceMicros(): number;
-  /**
-   * The document versions that were current at `atMicros` and have since been replaced or deleted,
-   * by name. `atMicros` must be at or after `knownSinceMicros()`, or have been passed to `hold`.
-   */
-  replacedSince(atMicros: number): ReadonlyMap<string, StoredDocument>;
-  /**
-   * Keeps the document versions that were current at `atMicros` until `release` is called, even if
-   * the limits on the age, number and size of old versions would evict them.
-   */
-  hold(holder: string, atMicros: number): void;
-  release(holder: string): void;
-};
+export type Past = ReturnType<typeof createPast>;
 
 type Version = {
   readonly document: StoredDocument;
@@ -42,7 +27,7 @@ type Hold = { readonly atMicros: number; readonly versions: Version[] };
 const wasCurrentAt = ({ document, untilMicros }: Version, atMicros: number) =>
   document.updatedAtMicros <= atMicros && atMicros < untilMicros;
 
-export function createPast(sinceMicros: number): Past {
+export function createPast(sinceMicros: number) {
   /** The old document versions, oldest first. The slots before the index `first` are empty. */
   let versions: (Version | undefined)[] = [];
   let first = 0;
@@ -74,7 +59,7 @@ export function createPast(sinceMicros: number): Past {
   };
 
   return {
-    note(changes, commitAtMicros) {
+    note(changes: Iterable<Change>, commitAtMicros: number): void {
       for (const { name, before, after } of changes) {
         if (!before || before === after) continue;
         const bytes = documentBytes(name, before.fields);
@@ -83,8 +68,14 @@ export function createPast(sinceMicros: number): Past {
       }
       trim(commitAtMicros);
     },
-    knownSinceMicros: () => knownSinceMicros,
-    replacedSince(atMicros) {
+    /** The earliest read time for which the old versions of all documents are still available. */
+    knownSinceMicros: (): number => knownSinceMicros,
+    /**
+     * The document versions that were current at `atMicros` and have since been replaced or
+     * deleted, by name. `atMicros` must be at or after `knownSinceMicros()`, or have been passed to
+     * `hold`.
+     */
+    replacedSince(atMicros: number): ReadonlyMap<string, StoredDocument> {
       const later = versions.slice(
         versions.findLastIndex((version) => !version || version.untilMicros <= atMicros) + 1,
       );
@@ -96,10 +87,14 @@ export function createPast(sinceMicros: number): Past {
           found.set(version.document.name, version.document);
       return found;
     },
-    hold(holder, atMicros) {
+    /**
+     * Keeps the document versions that were current at `atMicros` until `release` is called, even
+     * if the limits on the age, number and size of old versions would evict them.
+     */
+    hold(holder: string, atMicros: number): void {
       holds.set(holder, { atMicros, versions: [] });
     },
-    release(holder) {
+    release(holder: string): void {
       const released = holds.get(holder);
       holds.delete(holder);
       for (const version of released?.versions ?? []) passToHold(version);

@@ -7,14 +7,7 @@ export type TextEquality = { readonly field: string; readonly text: string };
  * Indexes a collection's documents by the string values of their fields. A field is indexed when a
  * query first filters on it.
  */
-export type TextIndex = {
-  /**
-   * A small superset of the documents that satisfy the equalities; `undefined` if the caller must
-   * scan the whole collection.
-   */
-  candidates(equalities: readonly TextEquality[]): ReadonlyMap<string, StoredDocument> | undefined;
-  replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void;
-};
+export type TextIndex = ReturnType<typeof createTextIndex>;
 
 /** The documents that hold each text in one field, by name. */
 type Texts = Map<string, Map<string, StoredDocument>>;
@@ -22,7 +15,7 @@ type Texts = Map<string, Map<string, StoredDocument>>;
 /** Smaller collections are scanned, which is as fast as an index lookup. */
 const minDocumentsForIndex = 100;
 
-export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>): TextIndex {
+export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>) {
   const fields = new Map<string, Texts>();
   const none: ReadonlyMap<string, StoredDocument> = new Map();
 
@@ -47,12 +40,18 @@ export function createTextIndex(documents: ReadonlyMap<string, StoredDocument>):
     });
 
   return {
-    candidates(equalities) {
+    /**
+     * A small superset of the documents that satisfy the equalities; `undefined` if the caller must
+     * scan the whole collection.
+     */
+    candidates(
+      equalities: readonly TextEquality[],
+    ): ReadonlyMap<string, StoredDocument> | undefined {
       if (equalities.length === 0 || documents.size < minDocumentsForIndex) return undefined;
       const found = equalities.map(({ field, text }) => textsOf(field).get(text) ?? none);
       return found.reduce((fewest, holders) => (holders.size < fewest.size ? holders : fewest));
     },
-    replace(before, after) {
+    replace(before: StoredDocument | undefined, after: StoredDocument | undefined): void {
       for (const [field, texts] of fields) {
         if (before) take(texts, field, before);
         if (after) put(texts, field, after);

@@ -21,6 +21,7 @@ type UpdateRequest = {
   readonly mask: Mask | null;
   readonly currentDocument: Precondition | null;
 };
+type DeleteRequest = { readonly name: string; readonly currentDocument: Precondition | null };
 
 export function writeMethods(databases: Databases, parts: CallParts) {
   /** Commits one write, and returns the resulting document. */
@@ -82,13 +83,7 @@ export function writeMethods(databases: Databases, parts: CallParts) {
       return writeOne({ ...document, updateMask, currentDocument }, mask);
     },
 
-    async DeleteDocument({
-      name,
-      currentDocument,
-    }: {
-      name: string;
-      currentDocument: Precondition | null;
-    }) {
+    async DeleteDocument({ name, currentDocument }: DeleteRequest) {
       await databases.named(databaseOf(name)).commit([deletion(name, currentDocument)]);
       return {};
     },

@@ -20,12 +20,6 @@ type WriteRequest = {
 type WriteCall = ServerDuplexStream<WriteRequest, object>;
 type Fail = (error: unknown) => void;
 
-export type WriteStreams = {
-  open(call: WriteCall): void;
-  /** Ends the streams of a database, or all, with UNAVAILABLE. */
-  end(database?: string): void;
-};
-
 const rpc = 'Firestore.Write';
 
 /**
@@ -35,7 +29,7 @@ const rpc = 'Firestore.Write';
  * Clients pipeline requests and match responses by order. Commits therefore run one at a time, and
  * a rejected commit ends the stream.
  */
-export function createWriteStreams(databases: Databases, parts: CallParts): WriteStreams {
+export function createWriteStreams(databases: Databases, parts: CallParts) {
   /**
    * The database of each open stream, keyed by the function that fails the stream. The name is
    * empty until the first request.
@@ -83,7 +77,8 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
 
   return {
     open,
-    end(only) {
+    /** Ends the streams of a database, or all, with UNAVAILABLE. */
+    end(only?: string): void {
       for (const [fail, database] of streams)
         if (only === undefined || only === database)
           fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));

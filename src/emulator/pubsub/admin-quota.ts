@@ -3,12 +3,6 @@ import { type RpcError, status } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 
 /** Production's quota of administrator operations (`docs/internals/facts.md` A.12). */
-export type AdminQuota = {
-  /** @throws RpcError RESOURCE_EXHAUSTED if the call counts and its project has no quota left */
-  charge(method: string, request: object): void;
-  reset(): void;
-};
-
 const operationsPerMinute = 6_000;
 const minuteMs = 60_000;
 
@@ -39,10 +33,11 @@ const resourceFields = [
  * Counts administrator operations per project in one-minute windows. A window starts with the first
  * operation after the previous window has ended.
  */
-export function createAdminQuota(time: Time): AdminQuota {
+export function createAdminQuota(time: Time) {
   const minutes = new Map<string, { readonly endsAtMs: number; readonly used: number }>();
   return {
-    charge(method, request) {
+    /** @throws RpcError RESOURCE_EXHAUSTED if the call counts and its project has no quota left */
+    charge(method: string, request: object): void {
       const project = messageMethods.has(method) ? undefined : projectOf(request);
       if (project === undefined) return;
       const nowMs = time.nowMs();
@@ -52,7 +47,7 @@ export function createAdminQuota(time: Time): AdminQuota {
       if (used >= operationsPerMinute) throw exhausted(project);
       minutes.set(project, { endsAtMs, used: used + 1 });
     },
-    reset: () => minutes.clear(),
+    reset: (): void => minutes.clear(),
   };
 }
 

@@ -21,24 +21,13 @@ export type Consumer = {
   expired?(): void;
 };
 
-export type Consumers = {
-  /**
-   * Starts delivering to a consumer. Returns a function that detaches the consumer without ending
-   * its leases.
-   */
-  attach(consumer: Consumer): () => void;
-  isAttached(consumer: Consumer): boolean;
-  /**
-   * Schedules the delivery of ready messages. Call it when messages arrive or a receiver has room.
-   */
-  wake(): void;
-};
+export type Consumers = ReturnType<typeof createConsumers>;
 
 /**
  * Distributes messages round-robin: calls `take` for each consumer in turn, until no consumer gets
  * any more.
  */
-export function createConsumers(take: (consumer: Consumer) => readonly Delivery[]): Consumers {
+export function createConsumers(take: (consumer: Consumer) => readonly Delivery[]) {
   let consumers: readonly Consumer[] = [];
   let waking = false;
 
@@ -64,14 +53,22 @@ export function createConsumers(take: (consumer: Consumer) => readonly Delivery[
     queueMicrotask(deliverAll);
   };
   return {
-    attach(consumer) {
+    /**
+     * Starts delivering to a consumer. Returns a function that detaches the consumer without ending
+     * its leases.
+     */
+    attach(consumer: Consumer): () => void {
       consumers = [...consumers, consumer];
       wake();
       return () => {
         consumers = consumers.filter((one) => one !== consumer);
       };
     },
-    isAttached: (consumer) => consumers.includes(consumer),
+    isAttached: (consumer: Consumer): boolean => consumers.includes(consumer),
+    /**
+     * Schedules the delivery of ready messages. Call it when messages arrive or a receiver has
+     * room.
+     */
     wake,
   };
 }

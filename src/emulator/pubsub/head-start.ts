@@ -8,18 +8,7 @@ import { receipt } from './receipt.ts';
  * a received message with the id that the publish returned. Only sending is delayed: messages are
  * stored and leased at once, so deadlines and inspection are unaffected.
  */
-export type HeadStart = {
-  /**
-   * Holds back deliveries until a publisher has had time to read its response. Call it after the
-   * publish is applied and before the response is sent.
-   */
-  give(messages: number, connection: Http2Session | undefined): void;
-  /**
-   * Resolves once deliveries no longer have to wait for the response of any publish so far;
-   * undefined if nothing is held back. The promises resolve in order.
-   */
-  over(): Promise<void> | undefined;
-};
+export type HeadStart = ReturnType<typeof createHeadStart>;
 
 /**
  * Waits two turns of the event loop, even under manual time. That is all that `settled` does on a
@@ -38,7 +27,7 @@ type Round = { readonly connections: Set<Http2Session>; messages: number };
  */
 const bulkMessageCount = 100;
 
-export function createHeadStart(time: Time, journal: Journal): HeadStart {
+export function createHeadStart(time: Time, journal: Journal) {
   let open: Round | undefined;
   let latest: Promise<void> | undefined;
 
@@ -63,12 +52,20 @@ export function createHeadStart(time: Time, journal: Journal): HeadStart {
     return round;
   };
   return {
-    give(messages, connection) {
+    /**
+     * Holds back deliveries until a publisher has had time to read its response. Call it after the
+     * publish is applied and before the response is sent.
+     */
+    give(messages: number, connection: Http2Session | undefined): void {
       open ??= begin();
       open.messages += messages;
       if (connection) open.connections.add(connection);
     },
-    over: () => latest,
+    /**
+     * Resolves once deliveries no longer have to wait for the response of any publish so far;
+     * undefined if nothing is held back. The promises resolve in order.
+     */
+    over: (): Promise<void> | undefined => latest,
   };
 }
 

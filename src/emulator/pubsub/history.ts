@@ -23,14 +23,7 @@ export type MessageUsage = { readonly publishes: number; readonly deliveries: nu
  * Records the most recent events of all messages, such as deliveries and acks. Only ids, keys and
  * times are stored, so no acked message stays in memory.
  */
-export type History = {
-  note(kind: Step | FaultKind, messageId: string, resource: string, key?: string): void;
-  /** The events of one message, or of all messages, oldest first. */
-  events(messageId?: string): readonly HistoryEvent[];
-  /** Counts since the start. `clear` does not reset them. */
-  usage(): MessageUsage;
-  clear(): void;
-};
+export type History = ReturnType<typeof createHistory>;
 
 const maxEvents = 10_000;
 
@@ -38,7 +31,7 @@ const maxEvents = 10_000;
  * A ring buffer of numbers and existing strings. Each message causes three events, so recording an
  * event allocates no object.
  */
-export function createHistory(time: Time): History {
+export function createHistory(time: Time) {
   const instants = new Float64Array(maxEvents);
   const ids = new Float64Array(maxEvents);
   const kinds: (Step | FaultKind)[] = new Array(maxEvents).fill('published');
@@ -59,7 +52,7 @@ export function createHistory(time: Time): History {
     return isFault(kind) ? { ...about, kind: 'fault', fault: kind } : { ...about, kind };
   };
   return {
-    note(kind, messageId, resource, key) {
+    note(kind: Step | FaultKind, messageId: string, resource: string, key?: string): void {
       const index = count % maxEvents;
       count += 1;
       instants[index] = time.nowMs();
@@ -70,8 +63,10 @@ export function createHistory(time: Time): History {
       if (kind === 'published') usage.publishes += 1;
       if (kind === 'delivered') usage.deliveries += 1;
     },
-    usage: () => ({ ...usage }),
-    events(messageId) {
+    /** Counts since the start. `clear` does not reset them. */
+    usage: (): MessageUsage => ({ ...usage }),
+    /** The events of one message, or of all messages, oldest first. */
+    events(messageId?: string): readonly HistoryEvent[] {
       const id = Number(messageId);
       const found: HistoryEvent[] = [];
       for (let event = Math.max(count - maxEvents, 0); event < count; event++) {
@@ -80,7 +75,7 @@ export function createHistory(time: Time): History {
       }
       return found;
     },
-    clear() {
+    clear(): void {
       count = 0;
       resources.fill('');
       keys.fill(undefined);

@@ -39,31 +39,6 @@ export type Lease = {
   isAckDropped?: true;
 };
 
-/** The stored messages of a subscription, in publish order. */
-export type Items = {
-  add(
-    message: PubsubMessage,
-    state?: { readonly failures?: number; readonly acked?: boolean },
-  ): Item;
-  failed(item: Item): void;
-  acked(item: Item): void;
-  /** Marks an acked message as unacked, for redelivery. */
-  revived(item: Item): void;
-  /**
-   * Removes an acked message, unless the subscription retains acked messages. Call it once no
-   * redelivery of an earlier message with the same ordering key can bring the message back.
-   */
-  release(item: Item): void;
-  remove(item: Item): void;
-  unacked(): readonly Item[];
-  all(): readonly Item[];
-  size(): number;
-  /** Applies changed retention settings. */
-  follow(): void;
-  clear(): void;
-  close(): void;
-};
-
 export type ItemsParts = {
   readonly time: Time;
   readonly journal: Journal;
@@ -80,7 +55,7 @@ type Saved = {
   readonly acked: boolean;
 };
 
-/** Creates a subscription's message store, and loads any messages saved in the data folder. */
+/** Stores a subscription's messages in publish order, and loads those saved in the data folder. */
 export function createItems({
   time,
   journal,
@@ -88,7 +63,7 @@ export function createItems({
   retentionMs,
   retainsAcked,
   expire,
-}: ItemsParts): Items {
+}: ItemsParts) {
   const kind = `pubsub/messages of ${name}`;
   const items = churnMap<number, Item>();
   /** Acked messages that are kept only for seeks. */
@@ -161,16 +136,16 @@ export function createItems({
   }
   dropUnretained();
   return {
-    add(message, { failures = 0, acked = false } = {}) {
+    add(message: PubsubMessage, { failures = 0, acked = false } = {}): Item {
       const item = store(++serials, message, failures, acked);
       persist(item);
       return item;
     },
-    failed(item) {
+    failed(item: Item): void {
       item.failures += 1;
       persist(item);
     },
-    acked(item) {
+    acked(item: Item): void {
       item.acked = true;
       size -= 1;
       // Keep an acked message on disk only if the subscription retains acked messages. Ordering
@@ -178,27 +153,33 @@ export function createItems({
       if (retainsAcked()) persist(item);
       else forget(item);
     },
-    revived(item) {
+    /** Marks an acked message as unacked, for redelivery. */
+    revived(item: Item): void {
       item.acked = false;
       size += 1;
       persist(item);
     },
+    /**
+     * Removes an acked message, unless the subscription retains acked messages. Call it once no
+     * redelivery of an earlier message with the same ordering key can bring the message back.
+     */
     release,
     remove,
-    unacked: () => [...items.values()].filter(({ acked }) => !acked),
-    all: () => [...items.values()],
-    size: () => size,
-    follow() {
+    unacked: (): readonly Item[] => [...items.values()].filter(({ acked }) => !acked),
+    all: (): readonly Item[] => [...items.values()],
+    size: (): number => size,
+    /** Applies changed retention settings. */
+    follow(): void {
       dropUnretained();
       cancelSweep?.();
       arm();
     },
-    clear() {
+    clear(): void {
       for (const item of items.values()) remove(item);
       cancelSweep?.();
       cancelSweep = undefined;
     },
-    close() {
+    close(): void {
       cancelSweep?.();
     },
   };

@@ -3,22 +3,13 @@ import type { Time } from '../core/time.ts';
 import type { Consumer } from './delivery.ts';
 import type { Item, Lease } from './items.ts';
 
-export type Leases = {
-  start(ackId: string, item: Item, consumer: Consumer): Lease;
-  /** Returns undefined for a stale or unknown ack id. */
-  find(ackId: string): Lease | undefined;
-  extend(lease: Lease, ms: number): void;
-  end(lease: Lease): void;
-  all(): readonly Lease[];
-};
-
 type Due = { readonly leases: Set<Lease>; readonly cancel: () => void };
 
 /**
  * Tracks outstanding deliveries and their ack deadlines. Deliveries with the same deadline share a
  * timer, because a batch is delivered within one ms and its deadlines are rarely reached.
  */
-export function createLeases(time: Time, expired: (lease: Lease) => void): Leases {
+export function createLeases(time: Time, expired: (lease: Lease) => void) {
   const byAckId = churnMap<string, Lease>();
   const leasesByDeadline = new Map<number, Due>();
 
@@ -45,25 +36,26 @@ export function createLeases(time: Time, expired: (lease: Lease) => void): Lease
     leasesByDeadline.delete(lease.untilMs);
   };
   return {
-    start(ackId, item, consumer) {
+    start(ackId: string, item: Item, consumer: Consumer): Lease {
       const lease = { ackId, item, consumer, untilMs: time.nowMs() + consumer.leaseMs() };
       item.lease = lease;
       byAckId.add(ackId, lease);
       schedule(lease);
       return lease;
     },
-    find: (ackId) => byAckId.get(ackId),
-    extend(lease, ms) {
+    /** Returns undefined for a stale or unknown ack id. */
+    find: (ackId: string): Lease | undefined => byAckId.get(ackId),
+    extend(lease: Lease, ms: number): void {
       unschedule(lease);
       lease.untilMs = time.nowMs() + ms;
       schedule(lease);
     },
-    end(lease) {
+    end(lease: Lease): void {
       unschedule(lease);
       byAckId.delete(lease.ackId);
       lease.item.lease = undefined;
       lease.consumer.settled(lease.item.bytes);
     },
-    all: () => [...byAckId.values()],
+    all: (): readonly Lease[] => [...byAckId.values()],
   };
 }

@@ -1,12 +1,11 @@
 import { alreadyExists, invalidArgument, notFound, type RpcError } from '../core/grpc.ts';
 
+type Kind = 'topics' | 'subscriptions' | 'snapshots' | 'schemas';
+
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 
 /** Validates a resource name such as `projects/P/topics/T`. */
-export function checkName(
-  kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas',
-  name: string,
-): string {
+export function checkName(kind: Kind, name: string): string {
   const [projects, project, kindGiven, resource, ...rest] = name.split('/');
   if (
     projects !== 'projects' ||
@@ -45,11 +44,11 @@ export const taken = (kind: string, name: string): RpcError =>
 /** @throws INVALID_ARGUMENT for a malformed name; NOT_FOUND */
 export function findIn<Resource>(
   resources: ReadonlyMap<string, Resource>,
-  kind: 'topic' | 'subscription' | 'snapshot' | 'schema',
+  kind: Kind,
   name: string,
 ): Resource {
-  const found = resources.get(checkName(`${kind}s`, name));
-  if (!found) throw missing(kind, name);
+  const found = resources.get(checkName(kind, name));
+  if (!found) throw missing(kind.slice(0, -1), name);
   return found;
 }
 

@@ -9,20 +9,10 @@ import type { PushConfig, SubscriptionSettings } from './settings.ts';
 /** Node's default agent may use a proxy, which cannot reach this machine's loopback address. */
 const loopbackAgent = new http.Agent({ keepAlive: true, timeout: 5_000 });
 
-export type PushRequests = {
-  /**
-   * Pushes a message, and returns the HTTP status; 0 if no response came before the ack deadline. A
-   * 102 counts as the response, which `fetch` would hide.
-   */
-  post(delivery: Delivery, settings: SubscriptionSettings): Promise<number>;
-  /** Aborts the open requests, and sends no more. */
-  stop(): void;
-};
-
 type Headers = Readonly<Record<string, string>>;
 type Content = { readonly headers: Headers; readonly body: string | Buffer };
 
-export function createPushRequests(time: Time, identity: Identity): PushRequests {
+export function createPushRequests(time: Time, identity: Identity) {
   /**
    * The open requests. With a Set, or an abort signal per request, V8 would keep finished requests
    * until a major collection.
@@ -39,7 +29,11 @@ export function createPushRequests(time: Time, identity: Identity): PushRequests
     return request.once('close', () => open.splice(open.indexOf(request), 1)).end(body);
   };
   return {
-    async post(delivery, settings) {
+    /**
+     * Pushes a message, and returns the HTTP status; 0 if no response came before the ack deadline.
+     * A 102 counts as the response, which `fetch` would hide.
+     */
+    async post(delivery: Delivery, settings: SubscriptionSettings): Promise<number> {
       const { pushConfig, ackDeadlineSeconds } = settings;
       if (!pushConfig) return 0;
       const untilMs = time.nowMs() + ackDeadlineSeconds * 1_000;
@@ -51,7 +45,8 @@ export function createPushRequests(time: Time, identity: Identity): PushRequests
       const request = send(pushConfig.pushEndpoint, { headers: signed, body });
       return statusOf(request).finally(time.at(untilMs, () => request.destroy()));
     },
-    stop() {
+    /** Aborts the open requests, and sends no more. */
+    stop(): void {
       isStopped = true;
       for (const request of open) request.destroy();
     },

@@ -3,29 +3,23 @@ import type { Journal } from '../core/journal.ts';
 import { findIn } from './names.ts';
 import type { Schema } from './schema-revisions.ts';
 
-export type Schemas = {
-  has(name: string): boolean;
-  /** @throws NOT_FOUND */
-  get(name: string): Schema;
-  put(schema: Schema): void;
-  list(): Schema[];
-  delete(name: string): void;
-};
+export type Schemas = ReturnType<typeof createSchemas>;
 
 /** Creates the schema store, and loads any schemas saved in the data folder. */
-export function createSchemas(journal: Journal, policies: Policies): Schemas {
+export function createSchemas(journal: Journal, policies: Policies) {
   const kind = 'pubsub/schemas';
   const schemas = new Map(journal.load<Schema>(kind));
-  const get = (name: string) => findIn(schemas, 'schema', name);
+  const get = (name: string) => findIn(schemas, 'schemas', name);
   return {
-    has: (name) => schemas.has(name),
+    has: (name: string): boolean => schemas.has(name),
+    /** @throws NOT_FOUND */
     get,
-    put(schema) {
+    put(schema: Schema): void {
       schemas.set(schema.name, schema);
       journal.put(kind, schema.name, schema);
     },
-    list: () => [...schemas.values()],
-    delete(name) {
+    list: (): Schema[] => [...schemas.values()],
+    delete(name: string): void {
       get(name);
       schemas.delete(name);
       journal.delete(kind, name);

@@ -19,29 +19,6 @@ export type CreateSnapshotRequest = Pick<SnapshotSettings, 'name' | 'labels'> & 
   readonly subscription: string;
 };
 
-export type Snapshots = {
-  /**
-   * Creates a snapshot that holds a subscription's unacked messages (given oldest first), and every
-   * message published to the topic from now on.
-   */
-  create(
-    asked: CreateSnapshotRequest,
-    topic: string,
-    unacked: readonly PubsubMessage[],
-  ): SnapshotSettings;
-  /** @throws NOT_FOUND */
-  get(name: string): SnapshotSettings;
-  messages(name: string): readonly PubsubMessage[];
-  list(isAsked: (settings: SnapshotSettings) => boolean): SnapshotSettings[];
-  update(asked: SnapshotSettings, paths: readonly string[]): SnapshotSettings;
-  delete(name: string): void;
-  offer(topic: string, message: PubsubMessage): void;
-  topicDeleted(topic: string): void;
-  clear(): void;
-  /** Cancels the expiry timers. */
-  close(): void;
-};
-
 type Snapshot = {
   readonly settings: SnapshotSettings;
   readonly log: MessageLog;
@@ -52,11 +29,11 @@ const hourMs = 3_600_000;
 const longestMs = 7 * 24 * hourMs;
 
 /** Creates the snapshot store, and loads any snapshots saved in the data folder. */
-export function createSnapshots(time: Time, journal: Journal, policies: Policies): Snapshots {
+export function createSnapshots(time: Time, journal: Journal, policies: Policies) {
   const kind = 'pubsub/snapshots';
   const snapshots = new Map<string, Snapshot>();
 
-  const find = (name: string) => findIn(snapshots, 'snapshot', name);
+  const find = (name: string) => findIn(snapshots, 'snapshots', name);
   const drop = (name: string) => {
     const { log, cancelExpiry } = find(name);
     cancelExpiry();
@@ -80,7 +57,15 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
 
   for (const [, settings] of journal.load<SnapshotSettings>(kind)) store(settings);
   return {
-    create({ name: asked, subscription, labels }, topic, unacked) {
+    /**
+     * Creates a snapshot that holds a subscription's unacked messages (given oldest first), and
+     * every message published to the topic from now on.
+     */
+    create(
+      { name: asked, subscription, labels }: CreateSnapshotRequest,
+      topic: string,
+      unacked: readonly PubsubMessage[],
+    ): SnapshotSettings {
       const name =
         asked === ''
           ? `${projectOf(subscription)}/snapshots/snapshot-${randomUUID()}`
@@ -103,10 +88,12 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
       for (const message of unacked) log.add(message);
       return settings;
     },
-    get: (name) => find(name).settings,
-    messages: (name) => find(name).log.all(),
-    list: (isAsked) => [...snapshots.values()].map(({ settings }) => settings).filter(isAsked),
-    update(asked, paths) {
+    /** @throws NOT_FOUND */
+    get: (name: string): SnapshotSettings => find(name).settings,
+    messages: (name: string): readonly PubsubMessage[] => find(name).log.all(),
+    list: (isAsked: (settings: SnapshotSettings) => boolean): SnapshotSettings[] =>
+      [...snapshots.values()].map(({ settings }) => settings).filter(isAsked),
+    update(asked: SnapshotSettings, paths: readonly string[]): SnapshotSettings {
       const { settings } = find(asked.name);
       if (paths.length === 0) throw invalidArgument('update_mask is empty');
       const fixed = paths.find((path) => path !== 'labels');
@@ -115,18 +102,19 @@ export function createSnapshots(time: Time, journal: Journal, policies: Policies
       return store({ ...settings, labels: asked.labels }).settings;
     },
     delete: drop,
-    offer(topic, message) {
+    offer(topic: string, message: PubsubMessage): void {
       for (const { settings, log } of snapshots.values())
         if (settings.topic === topic) log.add(message);
     },
-    topicDeleted(topic) {
+    topicDeleted(topic: string): void {
       for (const { settings } of snapshots.values())
         if (settings.topic === topic) store({ ...settings, topic: deletedTopic });
     },
-    clear() {
+    clear(): void {
       for (const name of [...snapshots.keys()]) drop(name);
     },
-    close() {
+    /** Cancels the expiry timers. */
+    close(): void {
       for (const { cancelExpiry } of snapshots.values()) cancelExpiry();
     },
   };

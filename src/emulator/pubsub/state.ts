@@ -1,40 +1,25 @@
 import { type CallParts, notFound } from '../core/grpc.ts';
-import { createPolicies, type Policies } from '../core/iam.ts';
-import { createHeadStart, type HeadStart } from './head-start.ts';
-import { createHistory, type History } from './history.ts';
+import { createPolicies } from '../core/iam.ts';
+import { createHeadStart } from './head-start.ts';
+import { createHistory } from './history.ts';
 import type { PubsubMessage } from './messages.ts';
 import { findIn, missing } from './names.ts';
-import { createSchemas, type Schemas } from './schema-store.ts';
+import { createSchemas } from './schema-store.ts';
 import { createSerials } from './serials.ts';
 import type { SubscriptionSettings } from './settings.ts';
-import { createSnapshots, type Snapshots } from './snapshots.ts';
+import { createSnapshots } from './snapshots.ts';
 import { streamsEnded } from './streaming.ts';
 import { createSubscription, type Subscription, type SubscriptionParts } from './subscription.ts';
-import { createTopics, type Topics } from './topics.ts';
+import { createTopics } from './topics.ts';
 
 /** The complete state of the Pub/Sub service. */
-export type PubsubState = {
-  readonly topics: Topics;
-  readonly subscriptions: ReadonlyMap<string, Subscription>;
-  readonly snapshots: Snapshots;
-  readonly schemas: Schemas;
-  readonly policies: Policies;
-  readonly history: History;
-  readonly headStart: HeadStart;
-  /** Finds a subscription and records a use, which postpones its expiry. @throws NOT_FOUND */
-  find(subscription: string): Subscription;
-  subscribe(settings: SubscriptionSettings): void;
-  unsubscribe(subscription: string): void;
-  /** Deletes all resources and messages. Ids are not reused afterwards. */
-  reset(): void;
-  close(): void;
-};
+export type PubsubState = ReturnType<typeof createState>;
 
 export type StateParts = CallParts &
   Pick<SubscriptionParts, 'identity' | 'keyBatch' | 'production' | 'pushLimits'>;
 
 /** Creates the Pub/Sub state, and loads whatever was saved in the data folder. */
-export function createState(parts: StateParts): PubsubState {
+export function createState(parts: StateParts) {
   const { time, journal } = parts;
   const kind = 'pubsub/subscriptions';
   const subscriptions = new Map<string, Subscription>();
@@ -84,20 +69,22 @@ export function createState(parts: StateParts): PubsubState {
 
   return {
     topics,
-    subscriptions,
+    subscriptions: subscriptions as ReadonlyMap<string, Subscription>,
     snapshots,
     schemas,
     policies,
     history,
     headStart,
-    find(name) {
-      const found = findIn(subscriptions, 'subscription', name);
+    /** Finds a subscription and records a use, which postpones its expiry. @throws NOT_FOUND */
+    find(name: string): Subscription {
+      const found = findIn(subscriptions, 'subscriptions', name);
       found.touch();
       return found;
     },
     subscribe,
     unsubscribe,
-    reset() {
+    /** Deletes all resources and messages. Ids are not reused afterwards. */
+    reset(): void {
       for (const [name, { endCalls }] of [...subscriptions]) {
         endCalls(streamsEnded);
         unsubscribe(name);
@@ -107,7 +94,7 @@ export function createState(parts: StateParts): PubsubState {
       snapshots.clear();
       history.clear();
     },
-    close() {
+    close(): void {
       for (const { close } of subscriptions.values()) close(streamsEnded);
       subscriptions.clear();
       snapshots.close();

@@ -17,31 +17,6 @@ import type { Duration } from './settings.ts';
 import { checkSchemaSettings, deletedSchema, validated } from './topic-schema.ts';
 import { normalizedTopic, type TopicSettings, updatedTopic } from './topic-settings.ts';
 
-export type Topics = {
-  create(asked: TopicSettings): TopicSettings;
-  /** @throws NOT_FOUND */
-  get(name: string): TopicSettings;
-  update(asked: TopicSettings, paths: readonly string[]): TopicSettings;
-  list(project?: string): TopicSettings[];
-  delete(name: string): void;
-  /** Deletes all topics, and forgets the last publish time. */
-  reset(): void;
-  schemaDeleted(schema: string): void;
-  /**
-   * Assigns ids and publish times, and passes the messages to subscriptions and snapshots. A
-   * rejected request stores nothing.
-   */
-  publish(name: string, messages: readonly MessageContent[]): readonly string[];
-  /**
-   * Publishes a dead letter without validation, because its added attributes may exceed the publish
-   * limits. Returns false if the topic does not exist.
-   */
-  forward(name: string, message: PubsubMessage): boolean;
-  /** How long the topic itself keeps messages, acked or not. */
-  retention(name: string): Duration | null;
-  retained(name: string): readonly PubsubMessage[];
-};
-
 export type TopicsParts = {
   readonly time: Time;
   readonly journal: Journal;
@@ -63,12 +38,12 @@ export function createTopics({
   schemas,
   policies,
   deliver,
-}: TopicsParts): Topics {
+}: TopicsParts) {
   const kind = 'pubsub/topics';
   const topics = new Map<string, Topic>();
   let lastPublishMs = 0;
 
-  const find = (name: string) => findIn(topics, 'topic', name);
+  const find = (name: string) => findIn(topics, 'topics', name);
   const keepRetained = ({ settings, log }: Topic) => {
     const { messageRetentionDuration: retention } = settings;
     log.dropUntil(retention ? time.nowMs() - msOf(retention) : Number.POSITIVE_INFINITY);
@@ -110,31 +85,33 @@ export function createTopics({
   };
 
   return {
-    create(asked) {
+    create(asked: TopicSettings): TopicSettings {
       checkName('topics', asked.name);
       const settings = normalizedTopic(asked);
       if (settings.schemaSettings) checkSchemaSettings(schemas, settings.schemaSettings);
       if (topics.has(asked.name)) throw taken('topic', asked.name);
       return store(settings);
     },
-    get: (name) => find(name).settings,
-    update(asked, paths) {
+    /** @throws NOT_FOUND */
+    get: (name: string): TopicSettings => find(name).settings,
+    update(asked: TopicSettings, paths: readonly string[]): TopicSettings {
       const { settings, log } = find(asked.name);
       const next = updatedTopic(settings, asked, paths);
       if (next.schemaSettings && next.schemaSettings !== settings.schemaSettings)
         checkSchemaSettings(schemas, next.schemaSettings, settings.schemaSettings);
       return store(next, log);
     },
-    list: (project) =>
+    list: (project?: string): TopicSettings[] =>
       [...topics.values()]
         .map(({ settings }) => settings)
         .filter(({ name }) => !project || projectOf(name) === project),
     delete: remove,
-    reset() {
+    /** Deletes all topics, and forgets the last publish time. */
+    reset(): void {
       for (const name of [...topics.keys()]) remove(name);
       lastPublishMs = 0;
     },
-    schemaDeleted(schema) {
+    schemaDeleted(schema: string): void {
       for (const { settings, log } of topics.values()) {
         if (settings.schemaSettings?.schema === schema)
           store(
@@ -143,7 +120,11 @@ export function createTopics({
           );
       }
     },
-    publish(name, messages) {
+    /**
+     * Assigns ids and publish times, and passes the messages to subscriptions and snapshots. A
+     * rejected request stores nothing.
+     */
+    publish(name: string, messages: readonly MessageContent[]): readonly string[] {
       const topic = find(name);
       checkPublish(messages);
       const { schemaSettings } = topic.settings;
@@ -151,13 +132,19 @@ export function createTopics({
         (message) => publish(topic, message),
       );
     },
-    forward(name, message) {
+    /**
+     * Publishes a dead letter without validation, because its added attributes may exceed the
+     * publish limits. Returns false if the topic does not exist.
+     */
+    forward(name: string, message: PubsubMessage): boolean {
       const topic = topics.get(name);
       if (topic) publish(topic, message);
       return topic !== undefined;
     },
-    retention: (name) => topics.get(name)?.settings.messageRetentionDuration ?? null,
-    retained(name) {
+    /** How long the topic itself keeps messages, acked or not. */
+    retention: (name: string): Duration | null =>
+      topics.get(name)?.settings.messageRetentionDuration ?? null,
+    retained(name: string): readonly PubsubMessage[] {
       const topic = topics.get(name);
       if (topic) keepRetained(topic);
       return topic?.log.all() ?? [];

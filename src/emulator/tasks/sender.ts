@@ -4,15 +4,7 @@ import type { Identity } from '../core/oidc.ts';
 import type { Time } from '../core/time.ts';
 import { type DispatchRequest, type DispatchResult, redirected } from './dispatch.ts';
 
-export type Sender = {
-  /** Sends one attempt and waits for the whole answer; never rejects. */
-  send(request: DispatchRequest, deadlineMs: number): Promise<DispatchResult>;
-  /** How many attempts were sent. */
-  attempts(): number;
-  /** Aborts the attempts in progress. */
-  abort(): void;
-  close(): void;
-};
+export type Sender = ReturnType<typeof createSender>;
 
 type Attempt = { current?: http.ClientRequest; over?: DispatchResult };
 
@@ -24,7 +16,7 @@ const idleMs = 1_000;
 const maxRedirects = 10;
 
 /** Uses `node:http`, because `fetch` takes three times as long and hides 1xx responses. */
-export function createSender({ time, identity }: { time: Time; identity: Identity }): Sender {
+export function createSender({ time, identity }: { time: Time; identity: Identity }) {
   const settings = { keepAlive: true, timeout: idleMs };
   const plain = { request: http.request, agent: new http.Agent(settings) };
   const secure = { request: https.request, agent: new https.Agent(settings) };
@@ -72,7 +64,8 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
       end(attempt, { kind: 'unreached', reason: 'the emulator broke it off' });
   };
   return {
-    async send(request, deadlineMs) {
+    /** Sends one attempt and waits for the whole answer; never rejects. */
+    async send(request: DispatchRequest, deadlineMs: number): Promise<DispatchResult> {
       const attempt: Attempt = {};
       const cancel = time.after(deadlineMs, () =>
         end(attempt, { kind: 'silent', reason: `no answer within ${deadlineMs} ms` }),
@@ -91,9 +84,11 @@ export function createSender({ time, identity }: { time: Time; identity: Identit
         underWay.splice(underWay.indexOf(attempt), 1);
       }
     },
-    attempts: () => attempts,
+    /** How many attempts were sent. */
+    attempts: (): number => attempts,
+    /** Aborts the attempts in progress. */
     abort,
-    close() {
+    close(): void {
       abort();
       plain.agent.destroy();
       secure.agent.destroy();

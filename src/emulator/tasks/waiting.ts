@@ -2,17 +2,11 @@ import type { Time } from '../core/time.ts';
 import { type Timer, timerHeap } from '../core/timer-heap.ts';
 import type { Task } from './task.ts';
 
-export type Waiting = {
-  add(task: Task, dueAtMs: number): void;
-  remove(task: Task): void;
-  stop(): void;
-};
-
 /**
  * Holds the tasks that are not due yet, with one shared timer. Calls `ready` for each task when it
  * is due; tasks with the same due time keep their insertion order.
  */
-export function createWaiting(time: Time, ready: (task: Task) => void): Waiting {
+export function createWaiting(time: Time, ready: (task: Task) => void) {
   const heap = timerHeap<Task>();
   const entries = new Map<Task, Timer<Task>>();
   let armed: { readonly dueAtMs: number; readonly cancel: () => void } | undefined;
@@ -35,16 +29,16 @@ export function createWaiting(time: Time, ready: (task: Task) => void): Waiting 
     if (due) ready(due.value);
   };
   return {
-    add(task, dueAtMs) {
+    add(task: Task, dueAtMs: number): void {
       entries.set(task, heap.add(dueAtMs, task));
       arm();
     },
-    remove(task) {
+    remove(task: Task): void {
       const entry = entries.get(task);
       if (!entry) return;
       heap.cancel(entry);
       entries.delete(task);
     },
-    stop: () => armed?.cancel(),
+    stop: (): void => armed?.cancel(),
   };
 }

@@ -5,13 +5,6 @@ import { realTime } from '../core/time.ts';
 import { createBatches } from './batches.ts';
 import { refuse, type ServedMethod, WireCall } from './call.ts';
 
-export type GrpcServer = {
-  /** Serves a connection that speaks HTTP/2. */
-  take(socket: Socket): void;
-  /** Cancels the server's timers. Calls end when their sockets close. */
-  close(): void;
-};
-
 /** Stream errors need no handling: a failed stream also closes, which cancels its call. */
 const ignore = () => {};
 
@@ -29,7 +22,7 @@ const pubsubSettings = { maxConcurrentStreams: 100 };
 const unlimitedResets = { streamResetBurst: 1e9, streamResetRate: 1e9 };
 
 /** A gRPC server built directly on Node's HTTP/2, which handles flow control and pings. */
-export function serveGrpc(register: (server: Registry) => void): GrpcServer {
+export function serveGrpc(register: (server: Registry) => void) {
   const methods = new Map<string, ServedMethod>();
   register({
     addService(definition, handlers) {
@@ -63,8 +56,10 @@ export function serveGrpc(register: (server: Registry) => void): GrpcServer {
     else new WireCall(stream, headers, method, batches).start(headers['grpc-timeout'], systemTime);
   });
   return {
-    take: (socket) => void server.emit('connection', socket),
-    close() {
+    /** Serves a connection that speaks HTTP/2. */
+    take: (socket: Socket): void => void server.emit('connection', socket),
+    /** Cancels the server's timers. Calls end when their sockets close. */
+    close(): void {
       batches.close();
       systemTime.close();
     },
