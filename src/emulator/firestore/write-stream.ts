@@ -20,14 +20,7 @@ type WriteRequest = {
 type WriteCall = ServerDuplexStream<WriteRequest, object>;
 type Fail = (error: unknown) => void;
 
-export type WriteStreams = {
-  open(call: WriteCall): void;
-  /** Ends the streams of a database, or all, with UNAVAILABLE. */
-  end(database?: string): void;
-};
-
 const rpc = 'Firestore.Write';
-const noTransaction = Buffer.alloc(0);
 
 /**
  * Serves Write streams, which Firebase's SDKs use. The first request names the database, and each
@@ -36,7 +29,7 @@ const noTransaction = Buffer.alloc(0);
  * Clients pipeline requests and match responses by order. Commits therefore run one at a time, and
  * a rejected commit ends the stream.
  */
-export function createWriteStreams(databases: Databases, parts: CallParts): WriteStreams {
+export function createWriteStreams(databases: Databases, parts: CallParts) {
   /**
    * The database of each open stream, keyed by the function that fails the stream. The name is
    * empty until the first request.
@@ -53,9 +46,7 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
     const answerTo = ({ writes }: WriteRequest, database: string) => {
       if (position === 0) return { streamId: String(serial++) };
       // Skip the commit if the stream ended while a `slow-call` fault delayed it.
-      return writes.length > 0 && streams.has(fail)
-        ? databases.named(database).commit(writes, noTransaction)
-        : {};
+      return writes.length > 0 && streams.has(fail) ? databases.named(database).commit(writes) : {};
     };
     const take = async (request: WriteRequest) => {
       const known = streams.get(fail);
@@ -86,7 +77,8 @@ export function createWriteStreams(databases: Databases, parts: CallParts): Writ
 
   return {
     open,
-    end(only) {
+    /** Ends the streams of a database, or all, with UNAVAILABLE. */
+    end(only?: string): void {
       for (const [fail, database] of streams)
         if (only === undefined || only === database)
           fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
