@@ -11,7 +11,7 @@ import type { Environment } from '../shared/core/options.ts';
 import { system } from '../shared/core/time.ts';
 import { databaseFlagsOf } from './command-line/database-flags.ts';
 import { UsageError } from './command-line/failure.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import { stderrLog } from './command-line/log.ts';
 import { whereIn } from './command-line/place.ts';
 
@@ -23,8 +23,7 @@ type Values = Invocation<'console'>['flags'];
  */
 export async function runConsole(
   { flags, dialog }: Invocation<'console'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, print }: Context,
 ): Promise<void> {
   const port = /^\d{1,5}$/.test(flags.port) ? Number(flags.port) : Number.NaN;
   if (!(port <= 65_535))

@@ -11,7 +11,7 @@ import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { addressFile, portsOf, saveVariables, whole } from './command-line/emulator-flags.ts';
 import { UsageError } from './command-line/failure.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import { readJsonArgument } from './command-line/json-argument.ts';
 import { returnMemoryWhenIdle } from './idle-memory.ts';
 
@@ -23,8 +23,7 @@ type Variables = Readonly<Record<string, string>>;
  */
 export async function runEmulator(
   { verb, flags }: Invocation<'emulator'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, print }: Context,
 ): Promise<void> {
   if (verb === 'env') return print(exportsOf(await variablesOf(flags), environment));
   const seed =

@@ -2,12 +2,11 @@ import type { MessageHistory } from '../operator/diagnosis/read-message-history.
 import { operatorOf } from '../operator/operator.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { formatInstant, type Problem } from '../shared/core/diagnosis.ts';
-import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import type { RetryNowRefusal } from '../shared/failures/retries/decide-now.ts';
 import { fixLines } from './advice/printed-commands.ts';
 import { UsageError } from './command-line/failure.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import type { Shell } from './doctor/action-commands.ts';
 import { detailsOf, stateText } from './doctor/diagnosis-lines.ts';
 import { withShell } from './doctor/with-shell.ts';
@@ -18,21 +17,15 @@ import { explainedStream } from './message-stream.ts';
  * Says what happened to the message or stream with a name, or runs a message's next attempt now.
  * @returns the exit code: 1 if nothing is stored under the key, or the retry was refused
  */
-export async function runMessage(
-  call: Invocation<'message'>,
-  environment: Environment,
-  print: (line: string) => void,
-) {
+export async function runMessage(call: Invocation<'message'>, context: Context) {
   const { flags, operands } = call;
   const [key = ''] = operands;
-  if (flags.cause !== undefined) return runGroupRetry(call, flags.cause, environment, print);
+  if (flags.cause !== undefined) return runGroupRetry(call, flags.cause, context);
   if (key === '')
     throw new UsageError('message needs the key of a message, a delay id or the name of a stream');
-  const report = (answer: object, lines: readonly string[]) => {
-    for (const line of flags.json ? [JSON.stringify({ message: { key, ...answer } })] : lines)
-      print(line);
-  };
-  return withShell('statusCommand', call, environment, async (runtime, shell) => {
+  const report = (answer: object, lines: readonly string[]) =>
+    context.report({ message: { key, ...answer } }, lines);
+  return withShell('statusCommand', call, context.environment, async (runtime, shell) => {
     const { CONSUMER } = runtime.config.settings;
     const reports = await operatorOf(runtime).reports();
     const found = await reports.message(key, flags.stream);
@@ -96,8 +89,7 @@ export async function runMessage(
 function runGroupRetry(
   call: Invocation<'message'>,
   cause: string,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, report }: Context,
 ): Promise<number> {
   const { flags, operands } = call;
   if (!flags.retry || operands.length > 0 || flags.stream !== undefined)
@@ -106,9 +98,7 @@ function runGroupRetry(
     const consumer = runtime.config.settings.CONSUMER;
     if (consumer === '') throw new UsageError('--cause needs --consumer');
     const result = await operatorOf(runtime).retries.group({ consumer, cause });
-    print(
-      flags.json ? JSON.stringify({ message: { consumer, cause, retry: result } }) : result.text,
-    );
+    report({ message: { consumer, cause, retry: result } }, [result.text]);
     return result.requested > 0 && result.unchanged === 0 && !result.isMore ? 0 : 1;
   });
 }

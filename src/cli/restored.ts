@@ -5,9 +5,7 @@ import type { ResumedStreams } from '../operator/restore/restored.ts';
 import type { Seek } from '../operator/restore/seek-to-backup.ts';
 import type { OpenRuntime } from '../runtime/open.ts';
 import { formatInstant } from '../shared/core/diagnosis.ts';
-import { pastTimestampOf } from '../shared/core/due.ts';
 import { errorCodeOf, textOf } from '../shared/core/errors.ts';
-import type { Environment } from '../shared/core/options.ts';
 import { quoted } from '../shared/core/quoted.ts';
 import { system } from '../shared/core/time.ts';
 import type { Repaired } from '../shared/delay/repair.ts';
@@ -15,8 +13,9 @@ import type { RegisteredSubscription } from '../shared/registry/registry.ts';
 import { fixLines } from './advice/printed-commands.ts';
 import { confirmMany, Declined } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
+import { pastTimeOf } from './command-line/flag-values.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
 import { checkSettings } from './delay/command.ts';
 import { linesOfRepair } from './delay/lines.ts';
@@ -35,8 +34,7 @@ type Repair = { readonly repaired?: Repaired; readonly why?: string; readonly ha
  */
 export async function runRestored(
   call: Invocation<'restored'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, report }: Context,
 ): Promise<number> {
   const { flags } = call;
   const seekMs =
@@ -85,19 +83,14 @@ export async function runRestored(
       seeks ? otherSeeks : remainingSeeks(runtime, subscriptions),
     ].filter((step) => step !== false);
     const answer = { origin, restoredAtMs, resumed, refused, repaired, seeks, remaining };
-    for (const line of flags.json ? [JSON.stringify({ restored: answer })] : linesOf(answer))
-      print(line);
+    report({ restored: answer }, linesOf(answer));
     return refused.length > 0 || hasFailed || hasSeekFailed ? 1 : 0;
   });
 }
 
 function seekTimeOf(text: string): number {
-  try {
-    const atMs = pastTimestampOf(text, '--seek');
-    if (atMs <= system.clock.nowMs()) return atMs;
-  } catch (error) {
-    throw new UsageError(textOf(error));
-  }
+  const atMs = pastTimeOf('seek', text);
+  if (atMs <= system.clock.nowMs()) return atMs;
   throw new UsageError(`--seek is ${text}, which is in the future; it must be before the backup`);
 }
 

@@ -11,15 +11,14 @@ import { replayLabels } from '../operator/subscriptions/decide-replay.ts';
 import { pullsOf, replayOf, retiredAs } from '../operator/subscriptions/standing.ts';
 import type { Count } from '../shared/backends/store/inspection.ts';
 import { textOf } from '../shared/core/errors.ts';
-import type { Environment } from '../shared/core/options.ts';
 import { printable } from '../shared/core/printable.ts';
 import { alignedLines } from './command-line/aligned-lines.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import { located } from './command-line/location.ts';
 import { placeLine, whereOf } from './command-line/place.ts';
 import { decideAttention } from './doctor/decide-attention.ts';
-import { merged } from './doctor/facts.ts';
 import { exitCodeOf, locatedResult, problemLines, summaryLines } from './doctor/lines.ts';
+import { merged } from './doctor/results.ts';
 import { withShell } from './doctor/with-shell.ts';
 import { ageText } from './redrive/table.ts';
 
@@ -32,10 +31,8 @@ const reads = 1_000;
  */
 export function runStatus(
   call: Invocation<'status'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, report }: Context,
 ): Promise<number> {
-  const { flags } = call;
   return withShell('statusCommand', call, environment, async (runtime, { location, ...shell }) => {
     const { config } = runtime;
     const operator = operatorOf(runtime);
@@ -69,29 +66,15 @@ export function runStatus(
       ({ consumer }) => !consumer || (attention.only?.includes(consumer) ?? true),
     );
     const place = whereOf(config);
-    if (flags.json)
-      print(
-        printable(
-          JSON.stringify({
-            status: { place, nowMs, subscriptions: rows, totals, backlogs, ...outcome },
-          }),
-        ),
-      );
-    else {
-      const table = [
-        '',
-        ...tableLines(rows, attention.only ? undefined : totals, attention, nowMs),
-        '',
-      ];
-      for (const line of [
-        placeLine(place),
-        ...table,
-        ...backlogs.map((one) => printable(describeBacklog(one, ageText(nowMs - one.sinceMs)))),
-        ...problemLines(outcome, located(toolkitCommand('status'), location)),
-        ...summaryLines(outcome, true, true),
-      ])
-        print(line);
-    }
+    report({ status: { place, nowMs, subscriptions: rows, totals, backlogs, ...outcome } }, [
+      placeLine(place),
+      '',
+      ...tableLines(rows, attention.only ? undefined : totals, attention, nowMs),
+      '',
+      ...backlogs.map((one) => printable(describeBacklog(one, ageText(nowMs - one.sinceMs)))),
+      ...problemLines(outcome, located(toolkitCommand('status'), location)),
+      ...summaryLines(outcome, true, true),
+    ]);
     return exitCodeOf(outcome);
   });
 }

@@ -1,14 +1,12 @@
 import { type Operator, operatorOf } from '../operator/operator.ts';
 import type { SubscriptionChange } from '../operator/subscriptions/steps.ts';
 import { formatInstant } from '../shared/core/diagnosis.ts';
-import { pastTimestampOf } from '../shared/core/due.ts';
-import { textOf } from '../shared/core/errors.ts';
 import { idRule, subscriptionName } from '../shared/core/names.ts';
-import type { Environment } from '../shared/core/options.ts';
 import { confirmMany } from './command-line/dialog.ts';
 import { UsageError } from './command-line/failure.ts';
+import { pastTimeOf } from './command-line/flag-values.ts';
 import { untilInterrupted } from './command-line/interruption.ts';
-import type { Invocation } from './command-line/invocation.ts';
+import type { Context, Invocation } from './command-line/invocation.ts';
 import { withShell } from './doctor/with-shell.ts';
 
 type Act = (
@@ -18,10 +16,9 @@ type Act = (
 /** Pauses, resumes or replays a subscription, or skips its lost messages. */
 export async function runSubscriptions(
   invocation: Invocation<'subscriptions'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, report }: Context,
 ): Promise<number> {
-  const { flags, verb, operands } = invocation;
+  const { verb, operands } = invocation;
   const [name = ''] = operands;
   if (name === '') throw new UsageError(`${verb} needs a subscription`);
   if (!subscriptionName.test(name))
@@ -29,10 +26,7 @@ export async function runSubscriptions(
   const act = actOf(invocation, name);
   return withShell('subscriptionsCommand', invocation, environment, async (runtime) => {
     const [change, text, exitCode = 0] = await act(operatorOf(runtime).subscriptions);
-    const lines = flags.json
-      ? [JSON.stringify({ subscriptions: change })]
-      : [...warningLines(change), text];
-    for (const line of lines) print(line);
+    report({ subscriptions: change }, [...warningLines(change), text]);
     return exitCode;
   });
 }
@@ -43,13 +37,8 @@ const warningLines = ({ warnings }: SubscriptionChange) =>
 function actOf(call: Invocation<'subscriptions'>, name: string): Act {
   const { verb, flags } = call;
   const dryRun = flags['dry-run'];
-  const timeOf = (flag: 'before' | 'from'): number | undefined => {
-    try {
-      return flags[flag] === undefined ? undefined : pastTimestampOf(flags[flag], `--${flag}`);
-    } catch (error) {
-      throw new UsageError(textOf(error));
-    }
-  };
+  const timeOf = (flag: 'before' | 'from') =>
+    flags[flag] === undefined ? undefined : pastTimeOf(flag, flags[flag]);
   if (verb === 'pause')
     return async (commands) => {
       const change = await commands.pause(name);

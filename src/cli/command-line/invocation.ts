@@ -1,3 +1,4 @@
+import type { Environment } from '../../shared/core/options.ts';
 import type { CommandName, commands, Flag, Flags } from './definitions.ts';
 import type { Dialog } from './dialog.ts';
 
@@ -18,6 +19,16 @@ export type Invocation<Name extends CommandName> = {
   readonly flags: FlagValues<(typeof commands)[Name]['flags']>;
   /** Added by `runCli`. */
   readonly dialog?: Dialog;
+};
+
+/** What a command gets beside its command line. */
+export type Context = {
+  readonly environment: Environment;
+  readonly print: (line: string) => void;
+  /** Sets the current step of the progress line. */
+  readonly say: (step: string) => void;
+  /** Prints a result: `answer` with `--json`, otherwise the lines. */
+  readonly report: (answer: object, lines: readonly string[]) => void;
 };
 
 type DatabaseCommandName =

@@ -2,10 +2,10 @@ import { closingTextOf } from '../../operator/dead-letters/explanations.ts';
 import { commandReads } from '../../operator/dead-letters/groups.ts';
 import { operatorOf } from '../../operator/operator.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { Environment } from '../../shared/core/options.ts';
+import { checkSubscriptionFlag } from '../command-line/flag-values.ts';
+import type { Context } from '../command-line/invocation.ts';
 import { locationOf } from '../command-line/location.ts';
 import { resolveConsumer } from '../command-line/named-consumer.ts';
-import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { withStoredData } from '../command-line/with-stored-data.ts';
 import { checkedLimit } from '../redrive/input.ts';
@@ -24,12 +24,9 @@ import {
   topicLines,
 } from './lines.ts';
 import { retryOrDiscard } from './retry-or-discard.ts';
-import { type Call, missingIndex, type Output, type Runner, targetOf } from './runner.ts';
+import { type Call, missingIndex, type Runner, targetOf } from './runner.ts';
 
-export async function runDeadLetters(
-  call: Call,
-  context: Output & { readonly environment: Environment },
-): Promise<number> {
+export async function runDeadLetters(call: Call, context: Context): Promise<number> {
   const run = runners[call.verb](call, context);
   const config = commandConfig('redrive', call, context.environment);
   return withStoredData(call, config, async (runtime) => {
@@ -53,26 +50,18 @@ const groups: Runner =
       deadLetterTopics.check(),
     ]);
     const { total, retrying, isMore, lacksIndex } = found;
-    if (flags.json)
+    if (flags.json) {
+      const groups = found.groups.map(groupJson);
       print(
-        JSON.stringify({
-          deadLetters: {
-            total,
-            retrying,
-            groups: found.groups.map(groupJson),
-            isMore,
-            lacksIndex,
-            topics,
-          },
-        }),
+        JSON.stringify({ deadLetters: { total, retrying, groups, isMore, lacksIndex, topics } }),
       );
-    else
+    } else
       for (const line of [...groupLines(found, locationOf(config, flags)), ...topicLines(topics)])
         print(line);
     return 0;
   };
 
-const list: Runner = (call, { print }) => {
+const list: Runner = (call, { print, report }) => {
   const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
   return async ({ deadLetters }) => {
     const search = await deadLetters.search();
@@ -89,25 +78,19 @@ const list: Runner = (call, { print }) => {
       listed += 1;
     }
     if (search.summary().lacksIndex) throw missingIndex();
-    print(
-      json
-        ? JSON.stringify({ deadLetters: { listed, isMore } })
-        : `${lettersText(listed)}${isMore ? '; there are more' : ''}`,
-    );
+    const more = isMore ? '; there are more' : '';
+    report({ deadLetters: { listed, isMore } }, [`${lettersText(listed)}${more}`]);
     return 0;
   };
 };
 
-const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
+const show: Runner = ({ operands: [given = ''], flags }, { print, report }) => {
   const id = checkedId(given);
   return async ({ deadLetters }, { config }) => {
     const letter = await deadLetters.get(id);
     if (!letter || letter.state === 'closed') {
-      print(
-        flags.json
-          ? JSON.stringify({ deadLetter: null })
-          : `There is no dead letter ${id}${letter ? `: it was ${closingTextOf(letter)}` : ''}.`,
-      );
+      const closing = letter ? `: it was ${closingTextOf(letter)}` : '';
+      report({ deadLetter: null }, [`There is no dead letter ${id}${closing}.`]);
       return 1;
     }
     const body = flags.body ? await deadLetters.message(id) : undefined;
@@ -132,7 +115,7 @@ const show: Runner = ({ operands: [given = ''], flags }, { print }) => {
   };
 };
 
-const importing: Runner = ({ flags: { subscription: given, json } }, { print, say }) => {
+const importing: Runner = ({ flags: { subscription: given } }, { report, say }) => {
   checkSubscriptionFlag(given);
   return async ({ deadLetterTopics }, { log }) => {
     const name = given ?? (await deadLetterTopics.defaultSubscription());
@@ -143,13 +126,9 @@ const importing: Runner = ({ flags: { subscription: given, json } }, { print, sa
     const { imported, known, left } = counts;
     const subscription = shortName(name);
     if (warning !== undefined) log.warn({}, warning);
-    print(
-      json
-        ? JSON.stringify({
-            import: { subscription, ...counts, mayHideLetters: warning !== undefined },
-          })
-        : `Imported ${lettersText(imported)} from ${subscription}; ${known} were known already, and ${left} were left.`,
-    );
+    report({ import: { subscription, ...counts, mayHideLetters: warning !== undefined } }, [
+      `Imported ${lettersText(imported)} from ${subscription}; ${known} were known already, and ${left} were left.`,
+    ]);
     return left > 0 || (warning !== undefined && imported + known === 0) ? 1 : 0;
   };
 };

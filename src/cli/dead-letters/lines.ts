@@ -183,20 +183,7 @@ const indented = (text: string | undefined): string[] =>
   text ? text.split('\n').map((line) => `  ${line}`) : [];
 
 export function letterLines(letter: DeadLetterRow): string[] {
-  const {
-    id,
-    state,
-    key,
-    consumer,
-    subscription,
-    stream,
-    seq,
-    reason,
-    detail,
-    attempts,
-    failure,
-    topic,
-  } = letter;
+  const { id, state, key, consumer, subscription, stream, seq, reason, detail, failure } = letter;
   const evidence = evidenceOf(reason, detail);
   const facts = {
     id,
@@ -212,9 +199,9 @@ export function letterLines(letter: DeadLetterRow): string[] {
         'this message': `content hash ${evidence.fingerprint}`,
         'handled first': `content hash ${evidence.stored}, received ${evidence.firstSeenAt}`,
       }),
-    attempts: String(attempts),
+    attempts: String(letter.attempts),
     'dead since': instant(letter.deadAtMs),
-    imported: letter.imported ? `from ${topic}` : '',
+    imported: letter.imported ? `from ${letter.topic}` : '',
     'last error': errorText(letter),
   };
   return [

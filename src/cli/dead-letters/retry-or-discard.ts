@@ -101,12 +101,9 @@ function dryRunText(selection: Selection, json: boolean | undefined): string {
   return JSON.stringify({ deadLetters: { selected, left: left || undefined, groups, outOfOrder } });
 }
 
-const leftText = (id: string, key: string, why: string, json: boolean | undefined): string =>
-  json ? JSON.stringify({ left: { id, key, why } }) : `${id} left: ${why}`;
-
 export const retryOrDiscard =
   (verb: DeadLetterAction): Runner =>
-  (call, { print, say }) => {
+  (call, { print, say, report }) => {
     const [choice, limit, { json }] = [choiceOf(call), checkedLimit(call.flags.limit), call.flags];
     const id = 'groupId' in choice ? undefined : choice.id;
     return async ({ deadLetters }, { system, config }) => {
@@ -136,32 +133,24 @@ export const retryOrDiscard =
           of,
           limit,
           batch: id === undefined ? batch : undefined,
-          onResult(letter, result) {
+          onResult({ id, record }, result) {
             counts[result.kind] += 1;
             say(`${Object.values(counts).reduce((sum, count) => sum + count)} of ${selected}`);
             if (result.kind === 'left')
-              print(leftText(letter.id, letter.record.key, result.why, json));
+              report({ left: { id, key: record.key, why: result.why } }, [
+                `${id} left: ${result.why}`,
+              ]);
           },
         });
       const outOfOrder = outOfOrderOf(selection);
-      print(
-        json
-          ? JSON.stringify({ deadLetters: { selected, ...counts, outOfOrder } })
-          : summaryOf(selected, counts),
-      );
+      report({ deadLetters: { selected, ...counts, outOfOrder } }, [summaryOf(selected, counts)]);
       return counts.left > 0 || (id !== undefined && selected === 0) ? 1 : 0;
     };
   };
 
-function summaryOf(
-  selected: number,
-  {
-    requested,
-    published,
-    discarded,
-    left,
-  }: Record<'requested' | 'published' | 'discarded' | 'left', number>,
-) {
+type Counts = Record<'requested' | 'published' | 'discarded' | 'left', number>;
+
+function summaryOf(selected: number, { requested, published, discarded, left }: Counts) {
   if (selected === 0) return 'No dead letter matches.';
   return [
     requested > 0 &&

@@ -4,23 +4,19 @@ import type { OpenRuntime } from '../../runtime/open.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import type { CauseRange } from '../../shared/failures/dead-letters/causes.ts';
 import type { DeadLetterSelection } from '../../shared/failures/dead-letters/filter.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import type { Choice } from './input.ts';
 
 export type Call = Invocation<'dead-letters'>;
-/** `say` reports progress on a terminal. */
-export type Output = Readonly<Record<'print' | 'say', (text: string) => void>>;
+
 /**
  * Validates the command line before any connection is opened. Returns a function that runs the verb
  * and resolves to the exit code.
  */
 export type Runner = (
   call: Call,
-  output: Output,
-) => (
-  operator: Operator,
-  runtime: Pick<OpenRuntime, 'system' | 'log' | 'config'>,
-) => Promise<number>;
+  context: Context,
+) => (operator: Operator, runtime: OpenRuntime) => Promise<number>;
 
 export const missingIndex = () =>
   invalid('an index of ptk-dead-letters is missing or still being built; doctor prints the fix');

@@ -5,7 +5,7 @@ import type { Environment } from '../../shared/core/options.ts';
 import type { Log } from '../../shared/core/ports.ts';
 import { delay, type Route } from '../../stack/decide-names.ts';
 import { portsOf, saveVariables } from '../command-line/emulator-flags.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import {
   clientVariables,
   directHosts,
@@ -27,8 +27,7 @@ import { deployStack } from './stack.ts';
  */
 export async function runDev(
   { flags }: Invocation<'dev'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, print }: Context,
 ): Promise<void> {
   const { json, 'data-dir': dataDir } = flags;
   const ports = portsOf(flags);

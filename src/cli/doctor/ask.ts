@@ -17,22 +17,20 @@ export function placeOf(
   folder: string,
   postgres?: PostgresLocation,
 ): DeploymentLocation {
-  const {
-    GOOGLE_CLOUD_PROJECT: projectId,
-    FIRESTORE_DATABASE: database,
-    COLLECTION_PREFIX: prefix,
-  } = settings;
-  const {
-    PUBSUB_EMULATOR_HOST: pubsub,
-    FIRESTORE_EMULATOR_HOST: firestore,
-    CLOUD_TASKS_EMULATOR_HOST: tasks,
-  } = environment;
-  const emulators = {
-    ...(pubsub && { pubsub }),
-    ...(firestore && !postgres && { firestore }),
-    ...(tasks && { tasks }),
+  const { PUBSUB_EMULATOR_HOST: pubsub, CLOUD_TASKS_EMULATOR_HOST: tasks } = environment;
+  const firestore = !postgres && environment.FIRESTORE_EMULATOR_HOST;
+  return {
+    projectId: settings.GOOGLE_CLOUD_PROJECT,
+    database: settings.FIRESTORE_DATABASE,
+    prefix: settings.COLLECTION_PREFIX,
+    emulators: {
+      ...(pubsub && { pubsub }),
+      ...(firestore && { firestore }),
+      ...(tasks && { tasks }),
+    },
+    folder,
+    ...(postgres && { postgres }),
   };
-  return { projectId, database, prefix, emulators, folder, ...(postgres && { postgres }) };
 }
 
 export const timed = <T>({ timeoutMs }: Asking, work: () => Promise<T>): Promise<T> =>

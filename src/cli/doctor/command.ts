@@ -1,11 +1,9 @@
 import { configOf } from '../../runtime/config/config.ts';
 import { ToolkitError } from '../../shared/core/errors.ts';
-import type { Environment } from '../../shared/core/options.ts';
-import { printable } from '../../shared/core/printable.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import { databaseWordsOf } from '../command-line/location.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { placeLine, whereOf } from '../command-line/place.ts';
@@ -34,18 +32,15 @@ const locationVariables = [
  * fixes it.
  * @returns the exit code: 1 if there is a finding, 2 if nothing could be checked
  */
-export async function runDoctor(
-  call: Invocation<'doctor'>,
-  shell: Environment,
-  print: (line: string) => void,
-  say: (step: string) => void,
-): Promise<number> {
+export async function runDoctor(call: Invocation<'doctor'>, context: Context): Promise<number> {
   const { flags, dialog } = call;
-  const { subscription, terraform, live, json } = flags;
+  const { environment: shell, say, report } = context;
+  const { subscription, terraform, live } = flags;
   const stray = live ? undefined : liveFlags.find((name) => [flags[name] ?? []].flat().length > 0);
   if (stray) throw new UsageError(`--${stray} needs --live`);
   const output = terraform === undefined ? undefined : await readTerraformOutput(terraform);
-  const { environment, scope, subscriptions, functions } = targetOf(shell, output, flags);
+  const target = targetOf(shell, output, flags);
+  const { environment } = target;
   const postgres = postgresTargetOf(environment, databaseFlagsOf(flags));
   // Without STORE, a suggested command would use the shell's DATABASE_URL.
   const fromTerraform = [
@@ -56,35 +51,19 @@ export async function runDoctor(
     variables: fromTerraform.map((name) => `${name}=${quoted(environment[name] ?? '')}`).join(' '),
     flags: databaseWordsOf(postgres?.address, databaseFlagsOf(flags)),
   };
-  if (live)
-    return (await import('./live.ts')).runLive({
-      dialog,
-      flags,
-      environment,
-      scope,
-      subscriptions,
-      functions,
-      functionSubscriptions: subscription.length > 0 ? [] : (output?.functionSubscriptions ?? []),
-      postgres,
-      location,
-      print,
-      say,
-    });
+  if (live) {
+    const functionSubscriptions =
+      subscription.length > 0 ? [] : (output?.functionSubscriptions ?? []);
+    const { runLive } = await import('./live.ts');
+    return runLive(call, context, { ...target, functionSubscriptions, postgres, location });
+  }
 
   const sound = soundSettings(environment);
   const config = configOf('doctor', sound.environment, { postgres: postgres?.address });
   const place = whereOf(config);
   dialog?.announce(place);
-  const facts = await gatherFacts({
-    sound,
-    scope,
-    subscriptions,
-    functions,
-    postgres,
-    own: ownPackage(),
-    folder: process.cwd(),
-    say,
-  });
+  const [own, folder] = [ownPackage(), process.cwd()];
+  const facts = await gatherFacts({ ...target, sound, postgres, own, folder, say });
   const { pubsub, firestore } = facts.services;
   if ('unchecked' in pubsub && firestore && 'unchecked' in firestore)
     throw new ToolkitError(
@@ -94,15 +73,11 @@ export async function runDoctor(
   const diagnosis = locatedResult(diagnose(facts), location);
   const outcome = { ...diagnosis, checked: checkedIn(facts, diagnosis.findings) };
   const judged = hasFoundNothing(facts) ? { ...outcome, checked: [] } : outcome;
-  const lines = () => [
+  report({ doctor: { ...outcome, place } }, [
     placeLine(place),
     ...problemLines(outcome),
     ...checkedLines(outcome),
     ...summaryLines(judged, isLocal(facts.place), 'value' in facts.attention),
-  ];
-  for (const line of json
-    ? [printable(JSON.stringify({ doctor: { ...outcome, place } }))]
-    : lines())
-    print(line);
+  ]);
   return exitCodeOf(judged);
 }

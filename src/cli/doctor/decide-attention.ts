@@ -23,8 +23,9 @@ import { ageText } from '../redrive/table.ts';
 import { commandsOf, inspectionOf, isRetriedLetter, type Shell } from './action-commands.ts';
 import { withRetiredConsumers } from './decide-retired.ts';
 import { detailsOf, subjectText, withoutErrorDetails } from './diagnosis-lines.ts';
-import { type Checked, type CheckResult, type Finding, merged } from './facts.ts';
+import type { Checked, CheckResult, Finding } from './facts.ts';
 import { findingOfGroup, findingOfLetters, withResumeAll } from './group-findings.ts';
+import { merged, passed, skipped } from './results.ts';
 
 /**
  * Turns the diagnoses of stuck messages, the dead letters and the stopped services into findings.
@@ -88,16 +89,8 @@ function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked
           ? { notChecked, findings: [{ level: 'error', ...stopped, why: stoppedText(pulls) }] }
           : { notChecked, checked: [{ what, found: `stopped: ${stoppedText(pulls)}` }] };
       const backlog = pulls?.backlog ? `, backlog ${pulls.backlog}` : '';
-      if (status !== 'down')
-        return {
-          notChecked,
-          checked: [
-            {
-              what,
-              found: `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}${backlog}`,
-            },
-          ],
-        };
+      const found = `${status === 'idle' ? 'idle, ' : ''}${seen}, version ${version}${backlog}`;
+      if (status !== 'down') return { notChecked, checked: [{ what, found }] };
       const why = pulls?.isStopped
         ? `it was ${seen}, and ${stoppedText(pulls)}`
         : `it was ${seen}, so nothing pulls this subscription, or the service cannot reach the database`;
@@ -117,30 +110,20 @@ function servicesOf({ registry, standing, isEmpty }: Attention, isAsked: IsAsked
   ]);
 }
 
-const findingOfPause = ({
-  subscription,
-  consumer,
-  sinceMs,
-  level,
-  summary,
-  advice,
-}: PauseVerdict): Finding => ({
-  level,
-  what: `pause of ${quoted(subscription)}`,
-  why: summary,
-  consumer,
-  details: advice,
-  command:
-    sinceMs === undefined
+function findingOfPause(pause: PauseVerdict): Finding {
+  const { subscription, consumer, level, summary: why, advice: details } = pause;
+  const command =
+    pause.sinceMs === undefined
       ? toolkitCommand('status')
-      : toolkitCommand('subscriptions resume', {}, subscription),
-});
+      : toolkitCommand('subscriptions resume', {}, subscription);
+  return { level, what: `pause of ${quoted(subscription)}`, why, consumer, details, command };
+}
 
 /** Reports a replay. A replay needs no operator action, so it does not change the exit code. */
 function resultOfReplay(replay: ReplayVerdict): CheckResult {
   const { subscription, consumer, state, summary, advice: details } = replay;
   const what = `replay of ${quoted(subscription)}`;
-  if (!deservesWarning(replay)) return { checked: [{ what, found: summary }] };
+  if (!deservesWarning(replay)) return passed(what, summary);
   const command = toolkitCommand(state === 'running' ? cancelReplayWords(subscription) : 'status');
   return { notes: [{ level: 'warning', what, why: summary, consumer, details, command }] };
 }
@@ -149,14 +132,8 @@ function unownedOf({ unowned }: Attention, isAsked: IsAsked): CheckResult {
   const findings = unowned?.work.filter(isAsked).map((work): Finding => {
     const { summary, advice, command = toolkitCommand('status') } = describeUnowned(work);
     const what = `stored work of ${quoted(work.subscription)}`;
-    return {
-      level: 'error',
-      what,
-      why: summary,
-      consumer: work.consumer,
-      details: [advice],
-      command,
-    };
+    const { consumer } = work;
+    return { level: 'error', what, why: summary, consumer, details: [advice], command };
   });
   return { findings: findings ?? [], notChecked: unowned?.notChecked ?? [] };
 }
@@ -203,17 +180,9 @@ function findingOf(first: Problem, all: readonly Problem[], isCut: boolean, shel
   return { level, what, why: summary, command, otherCommands, details, ...first };
 }
 
-function problemsOf(
-  {
-    problems: { groups, backlogs, notChecked, nowMs },
-    retrying,
-    blocked,
-    blockedSamples = [],
-    registry,
-  }: Attention,
-  isAsked: IsAsked,
-  shell: Shell,
-): CheckResult {
+function problemsOf(attention: Attention, isAsked: IsAsked, shell: Shell): CheckResult {
+  const { retrying, blocked, blockedSamples = [], registry } = attention;
+  const { groups, backlogs, notChecked, nowMs } = attention.problems;
   const problems = groups
     .flatMap((group) => group.problems)
     .concat(blockedSamples)
@@ -316,18 +285,10 @@ function lettersOf({ letters, topics, problems }: Attention, isAsked: IsAsked): 
   const onTopics = topics.map((check): CheckResult => {
     const { subscription } = check;
     const what = `dead letters in ${subscription || 'topics'}`;
-    if (check.kind === 'none') return { checked: [{ what, found: 'none waits to be imported' }] };
-    if (check.kind === 'not-checked') return { notChecked: [{ what, why: check.why }] };
-    return {
-      findings: [
-        {
-          level: 'error',
-          what,
-          why: `at least ${lettersText(check.atLeast)} on the topic`,
-          ...importOf(subscription),
-        },
-      ],
-    };
+    if (check.kind === 'none') return passed(what, 'none waits to be imported');
+    if (check.kind === 'not-checked') return skipped(what, check.why);
+    const why = `at least ${lettersText(check.atLeast)} on the topic`;
+    return { findings: [{ level: 'error', what, why, ...importOf(subscription) }] };
   });
   return merged([stored, ...onTopics]);
 }

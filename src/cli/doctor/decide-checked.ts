@@ -1,7 +1,6 @@
-import { isLocal, shellOf } from './decide.ts';
+import { isLocal, postgresOf, shellOf } from './decide.ts';
 import { decideAttention } from './decide-attention.ts';
 import { decideFields } from './decide-indexes.ts';
-import { decidePostgres } from './decide-postgres.ts';
 import { decideRetryQueues } from './decide-retry-queues.ts';
 import type { Checked, Facts, Finding } from './facts.ts';
 
@@ -30,34 +29,19 @@ export function hasFoundNothing(facts: Facts): boolean {
 }
 
 function resourcesIn(facts: Facts): Checked[] {
-  const {
-    topics,
-    subscriptions,
-    place,
-    postgres,
-    attention,
-    without,
-    unlimitedQueues = [],
-  } = facts;
+  const { topics, subscriptions, place, attention, without, unlimitedQueues = [] } = facts;
   const applies = ({ what }: Checked) =>
     !(what === 'relay' && without.outbox) && !(what === 'streams' && without.streams);
   return [
-    ...((postgres &&
-      place.postgres &&
-      decidePostgres(postgres, place.postgres, isLocal(place)).checked) ??
-      []),
+    ...(postgresOf(facts).checked ?? []),
     ...topics.flatMap(({ name, subscriptions }) =>
       'value' in subscriptions ? [{ what: `topic ${name}`, found: 'it exists' }] : [],
     ),
     ...subscriptions.flatMap(({ name, found, registeredTopic }) => {
       if (!('value' in found && found.value)) return [];
       const state = registeredTopic === undefined ? 'its settings are compatible' : 'it exists';
-      return [
-        {
-          what: `subscription ${name}`,
-          found: `${state}${found.value.expires ? '' : ', and it never expires'}`,
-        },
-      ];
+      const expiry = found.value.expires ? '' : ', and it never expires';
+      return [{ what: `subscription ${name}`, found: `${state}${expiry}` }];
     }),
     ...('value' in attention
       ? decideAttention(attention.value, shellOf(place)).checked.filter(applies)

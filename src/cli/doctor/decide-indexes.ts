@@ -1,6 +1,7 @@
 import type { FieldSetting } from '../../shared/backends/google/admin.ts';
 import { migrateCommand } from '../../shared/core/migrate-command.ts';
 import type { CheckResult, Fields, Finding, Index } from './facts.ts';
+import { passed, skipped } from './results.ts';
 
 const what = 'TTL and exemptions';
 
@@ -12,14 +13,8 @@ const mostNamed = 3;
 function findingOf(level: Finding['level'], subjects: readonly string[], why: string): Finding[] {
   if (subjects.length === 0) return [];
   const more = subjects.length > mostNamed ? [`and ${subjects.length - mostNamed} more`] : [];
-  return [
-    {
-      level,
-      what: [...subjects.slice(0, mostNamed), ...more].join('; '),
-      why,
-      command: migrateCommand,
-    },
-  ];
+  const named = [...subjects.slice(0, mostNamed), ...more];
+  return [{ level, what: named.join('; '), why, command: migrateCommand }];
 }
 
 export function decideIndexes(indexes: readonly Index[]): CheckResult {
@@ -43,7 +38,7 @@ export function decideIndexes(indexes: readonly Index[]): CheckResult {
  * shipped ones.
  */
 export function decideFields({ wanted, found }: Fields): CheckResult {
-  if ('unchecked' in found) return { notChecked: [{ what, why: found.unchecked }] };
+  if ('unchecked' in found) return skipped(what, found.unchecked);
   const settingOf = (collection: string, field: string) =>
     found.value.find((one) => one.collection === collection && one.field === field);
   const lacksTtl = ({ collection, field, hasTtl }: FieldSetting) =>
@@ -73,9 +68,6 @@ export function decideFields({ wanted, found }: Fields): CheckResult {
   ];
   const policies = wanted.filter(({ hasTtl }) => hasTtl).length;
   const collections = new Set(wanted.map(({ collection }) => collection));
-  const sound = {
-    what,
-    found: `${policies} TTL policies, and the exemptions of ${collections.size} collections`,
-  };
-  return findings.length > 0 ? { findings } : { checked: [sound] };
+  const sound = `${policies} TTL policies, and the exemptions of ${collections.size} collections`;
+  return findings.length > 0 ? { findings } : passed(what, sound);
 }

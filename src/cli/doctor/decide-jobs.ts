@@ -3,7 +3,8 @@ import { gcloudIn, type JobTarget, withoutSecrets } from '../../shared/core/gclo
 import { isDisabledApi } from '../../shared/core/grants.ts';
 import { grpcNames, shortName } from '../../shared/core/names.ts';
 import { cloudRunOf, type PushRoute, showLogOf } from './decide-routes.ts';
-import { type CheckResult, type DeploymentLocation, merged, type Told } from './facts.ts';
+import type { CheckResult, DeploymentLocation, Told } from './facts.ts';
+import { failed, merged, passed, skipped } from './results.ts';
 
 /** A Cloud Scheduler job that a push service needs. */
 export type WantedJob = JobTarget & {
@@ -86,9 +87,7 @@ function decideJob(place: DeploymentLocation, wanted: WantedJob, job: Job): Chec
     httpTarget: { uri = '', httpMethod = 'POST', oidcToken } = {},
   } = job;
   const what = `job ${shortName(name)}`;
-  const fault = (why: string, command: string): CheckResult => ({
-    findings: [{ level: 'error', what, why, command }],
-  });
+  const fault = (why: string, command: string) => failed(what, why, command);
   const isAtPath = wanted.command === 'work' || URL.parse(uri)?.pathname === `/${wanted.command}`;
   const url = isSameService(wanted.url, uri) && isAtPath ? uri : wanted.url;
   const update = gcloud.updateJob(name, { url, token: wanted.token });
@@ -101,32 +100,25 @@ function decideJob(place: DeploymentLocation, wanted: WantedJob, job: Job): Chec
   if (state !== 'ENABLED') return fault(`its state is ${state}`, update);
   const code = job.status?.code ?? 0;
   if (!job.lastAttemptTime || code < 0)
-    return {
-      notChecked: [
-        { what, why: 'it has not finished an attempt yet', command: gcloud.runJob(name) },
-      ],
-    };
-  if (code === 0)
-    return {
-      checked: [{ what, found: `it called ${shown} successfully at ${job.lastAttemptTime}` }],
-    };
+    return skipped(what, 'it has not finished an attempt yet', gcloud.runJob(name));
+  if (code === 0) return passed(what, `it called ${shown} successfully at ${job.lastAttemptTime}`);
   const status = grpcNames[code] ?? code;
-  const failed = `its last attempt failed with ${status}`;
+  const failure = `its last attempt failed with ${status}`;
   const { serviceAccountEmail: account, audience = uri } = oidcToken;
   if (status === 'NOT_FOUND')
     return fault(
-      `${failed}: the service has no route at ${shown}, or its ingress setting blocks the request`,
+      `${failure}: the service has no route at ${shown}, or its ingress setting blocks the request`,
       gcloud.updateJob(name, { url: 'URL', token: { account, audience } }),
     );
   if (status !== 'PERMISSION_DENIED' && status !== 'UNAUTHENTICATED')
-    return fault(`${failed}; the service's log says why`, showLogOf(place, uri));
+    return fault(`${failure}; the service's log says why`, showLogOf(place, uri));
   if (account !== wanted.token.account || audience !== wanted.token.audience)
     return fault(
-      `${failed}: its token has another account or audience than that of pushes`,
+      `${failure}: its token has another account or audience than that of pushes`,
       update,
     );
   return fault(
-    `${failed}: ${account} needs roles/run.invoker, or the service rejects the token and logs why`,
+    `${failure}: ${account} needs roles/run.invoker, or the service rejects the token and logs why`,
     gcloud.grantInvoker(account, ...cloudRunOf(uri)),
   );
 }
@@ -140,8 +132,7 @@ export function decideJobs(
   const isDisabled = 'unchecked' in found && isDisabledApi(found.unchecked);
   if ('unchecked' in found && !isDisabled) {
     const why = `Cloud Scheduler's jobs cannot be listed, which requires roles/cloudscheduler.viewer for your own account (${found.unchecked})`;
-    const command = gcloud.grant('cloudscheduler.viewer', 'user:EMAIL');
-    return { notChecked: [{ what: 'schedules', why, command }] };
+    return skipped('schedules', why, gcloud.grant('cloudscheduler.viewer', 'user:EMAIL'));
   }
   const existing = 'value' in found ? found.value : [];
   const outcomes = wanted.map((one): CheckResult => {

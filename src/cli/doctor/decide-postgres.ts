@@ -1,12 +1,7 @@
 import type { DatabaseHealth } from '../../shared/backends/store/inspection.ts';
 import { quoted } from '../../shared/core/quoted.ts';
-import {
-  type CheckResult,
-  type Finding,
-  merged,
-  type PostgresFacts,
-  type PostgresLocation,
-} from './facts.ts';
+import type { CheckResult, Finding, PostgresFacts, PostgresLocation } from './facts.ts';
+import { failed, merged, passed, skipped, warningFinding } from './results.ts';
 
 /**
  * Checks the Postgres server, schema, privileges, vacuum and durability. Returns both the findings
@@ -19,41 +14,33 @@ export function decidePostgres(
 ): CheckResult {
   const { hint } = place;
   if ('lacksDriver' in facts)
-    return {
-      findings: [
-        error('package pg', `it is not installed, and Postgres needs it${hint}`, 'npm install pg'),
-      ],
-    };
+    return failed(
+      'package pg',
+      `it is not installed, and Postgres needs it${hint}`,
+      'npm install pg',
+    );
   if ('unreachable' in facts)
-    return {
-      findings: [
-        error(
-          'Postgres',
-          `it cannot be reached: ${facts.unreachable}${hint}`,
-          `psql ${place.target} -c 'SELECT 1'`,
-        ),
-      ],
-    };
+    return failed(
+      'Postgres',
+      `it cannot be reached: ${facts.unreachable}${hint}`,
+      `psql ${place.target} -c 'SELECT 1'`,
+    );
   const { health } = facts;
   const another = (kind: string) => `export DATABASE_URL=URL-OF-${kind}`;
   if (health.serverFault)
-    return { findings: [error('Postgres', health.serverFault, another('ANOTHER-DATABASE'))] };
-  const server: CheckResult = health.isReadOnly
-    ? {
-        findings: [
-          error(
-            'Postgres',
-            'it is read-only: it is a replica, or default_transaction_read_only is on',
-            another('THE-PRIMARY'),
-          ),
-        ],
-      }
-    : { checked: [{ what: 'Postgres', found: `version ${health.server} answers` }] };
+    return failed('Postgres', health.serverFault, another('ANOTHER-DATABASE'));
+  const server = health.isReadOnly
+    ? failed(
+        'Postgres',
+        'it is read-only: it is a replica, or default_transaction_read_only is on',
+        another('THE-PRIMARY'),
+      )
+    : passed('Postgres', `version ${health.server} answers`);
   const hasTables = health.version === health.neededVersion || health.version === undefined;
   const ofTables = hasTables ? [privilegesOf(health, place), autovacuumOf(health, place)] : [];
   return merged([
     server,
-    schemaOf(health, place, hint),
+    schemaOf(health, place),
     ...ofTables,
     oldestTransactionOf(health),
     durabilityOf(health, isLocal),
@@ -68,25 +55,17 @@ export const isReadable = (facts: PostgresFacts): boolean =>
   facts.health.missingTables.length === 0 &&
   facts.health.tables.every(({ lacks }) => !lacks.includes('SELECT'));
 
-const error = (what: string, why: string, command: string): Finding => ({
-  level: 'error',
-  what,
-  why,
-  command,
-});
 const asOwner = (statements: readonly string[]) =>
   `psql URL-AS-THE-OWNER -c ${quoted(statements.join('; '))}`;
 const identifier = (name: string) => `"${name.replaceAll('"', '""')}"`;
 
 function schemaOf(
   { version, neededVersion, missingTables, pendingChanges = [] }: DatabaseHealth,
-  { schema }: PostgresLocation,
-  hint: string,
+  { schema, hint }: PostgresLocation,
 ): CheckResult {
   const what = `schema ${schema}`;
-  const fault = (why: string, command: string) => ({ findings: [error(what, why, command)] });
-  if (version === undefined)
-    return { notChecked: [{ what, why: 'this role may not read its version' }] };
+  const fault = (why: string, command: string) => failed(what, why, command);
+  if (version === undefined) return skipped(what, 'this role may not read its version');
   if (version === 0)
     return fault(`it is missing, so no program starts${hint}`, 'npx pubsub-toolkit migrate');
   if (version < neededVersion)
@@ -104,15 +83,11 @@ function schemaOf(
       `it lacks the tables ${missingTables.join(', ')}. Restore them from a backup; this prints their definitions`,
       'npx pubsub-toolkit migrate --print',
     );
-  const outdated: Finding = {
-    level: 'warning',
-    what,
-    why: `it is usable, but lacks optional changes of this package: ${pendingChanges.join(', ')}`,
-    command: 'npx pubsub-toolkit migrate',
-  };
+  const why = `it is usable, but lacks optional changes of this package: ${pendingChanges.join(', ')}`;
   return {
     checked: [{ what, found: `it has version ${version}, as this package needs` }],
-    notes: pendingChanges.length > 0 ? [outdated] : [],
+    notes:
+      pendingChanges.length > 0 ? [warningFinding(what, why, 'npx pubsub-toolkit migrate')] : [],
   };
 }
 
@@ -123,7 +98,7 @@ function privilegesOf(
   const what = `privileges of ${role}`;
   const lacking = tables.filter(({ lacks }) => lacks.length > 0);
   if (mayUseSchema && lacking.length === 0)
-    return { checked: [{ what, found: 'it may read and write every table' }] };
+    return passed(what, 'it may read and write every table');
   const privileges = [...new Set(lacking.flatMap(({ lacks }) => lacks))].join(', ');
   const where =
     lacking.length > 3 ? `${lacking.length} tables` : lacking.map(({ name }) => name).join(', ');
@@ -136,7 +111,7 @@ function privilegesOf(
     `GRANT USAGE ON ${on} ${to}`,
     `GRANT SELECT, INSERT, UPDATE, DELETE ON ALL TABLES IN ${on} ${to}`,
   ]);
-  return { findings: [error(what, `it lacks ${lacks.join(', and ')}`, command)] };
+  return failed(what, `it lacks ${lacks.join(', and ')}`, command);
 }
 
 function autovacuumOf(
@@ -144,43 +119,24 @@ function autovacuumOf(
   { schema }: PostgresLocation,
 ): CheckResult {
   const what = 'autovacuum';
-  const warning = (why: string, command: string): Finding => ({
-    level: 'warning',
-    what,
-    why: `${why}, so they grow and slow down`,
-    command,
-  });
+  const findings: Finding[] = [];
+  const warn = (why: string, command: string) =>
+    findings.push(warningFinding(what, `${why}, so they grow and slow down`, command));
   const off = tables.filter((table) => !table.hasAutovacuum).map(({ name }) => name);
   const turnOn = [
     'ALTER SYSTEM SET autovacuum = on',
     'ALTER SYSTEM SET track_counts = on',
     'SELECT pg_reload_conf()',
   ];
-  const findings = [
-    ...(hasAutovacuum
-      ? []
-      : [
-          warning(
-            'it is off on the server (a managed server has a flag for it), and no table is vacuumed',
-            `psql URL-AS-A-SUPERUSER ${turnOn.map((statement) => `-c ${quoted(statement)}`).join(' ')}`,
-          ),
-        ]),
-    ...(off.length === 0
-      ? []
-      : [
-          warning(
-            `it is off for the tables ${off.join(', ')}`,
-            asOwner(
-              off.map(
-                (name) => `ALTER TABLE ${identifier(schema)}.${name} RESET (autovacuum_enabled)`,
-              ),
-            ),
-          ),
-        ]),
-  ];
-  return findings.length > 0
-    ? { findings }
-    : { checked: [{ what, found: 'it is on for every table' }] };
+  if (!hasAutovacuum)
+    warn(
+      'it is off on the server (a managed server has a flag for it), and no table is vacuumed',
+      `psql URL-AS-A-SUPERUSER ${turnOn.map((statement) => `-c ${quoted(statement)}`).join(' ')}`,
+    );
+  const reset = (name: string) =>
+    `ALTER TABLE ${identifier(schema)}.${name} RESET (autovacuum_enabled)`;
+  if (off.length > 0) warn(`it is off for the tables ${off.join(', ')}`, asOwner(off.map(reset)));
+  return findings.length > 0 ? { findings } : passed(what, 'it is on for every table');
 }
 
 /** The age at which an open transaction is reported. Reports and backups often take minutes. */
@@ -190,7 +146,7 @@ function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Che
   const what = 'oldest transaction';
   if (!oldest || oldest.ageMs < oldTransactionMs) {
     const found = `none that this role can see has been open for ${oldTransactionMs / 60_000} minutes`;
-    return { checked: [{ what, found }] };
+    return passed(what, found);
   }
   const { who, advice, statement } =
     'pid' in oldest
@@ -208,7 +164,7 @@ function oldestTransactionOf({ oldestTransaction: oldest }: DatabaseHealth): Che
         };
   const why = `${who} has been open for ${Math.floor(oldest.ageMs / 60_000)} minutes. Until it ends, vacuum cannot remove finished rows, so the tables grow and polls slow down. ${advice}`;
   const command = `psql URL-AS-A-SUPERUSER -c ${quoted(statement)}`;
-  return { findings: [{ level: 'warning', what, why, command }] };
+  return { findings: [warningFinding(what, why, command)] };
 }
 
 function durabilityOf(
@@ -218,23 +174,16 @@ function durabilityOf(
   if (hasSynchronousStandby && commitsLocally) {
     const loss = hasFsync ? 'a failover' : 'with fsync off, a restart';
     const statement = `ALTER ROLE ${identifier(role)} SET synchronous_commit = on`;
-    const local: Finding = {
-      level: 'warning',
-      what: 'synchronous_commit',
-      why: `it is local, so commits do not wait for the synchronous standby, and ${loss} can lose messages or repeat effects. The fix applies to new connections whose options do not set it`,
-      command: `psql URL-AS-THIS-ROLE -c ${quoted(statement)}`,
-    };
-    return { findings: [local] };
+    const why = `it is local, so commits do not wait for the synchronous standby, and ${loss} can lose messages or repeat effects. The fix applies to new connections whose options do not set it`;
+    const command = `psql URL-AS-THIS-ROLE -c ${quoted(statement)}`;
+    return { findings: [warningFinding('synchronous_commit', why, command)] };
   }
-  if (hasFsync) return { checked: [{ what: 'durability', found: 'fsync is on' }] };
-  const fsync: Finding = {
-    level: 'warning',
-    what: 'fsync',
-    why: hasSynchronousStandby
-      ? 'it is off, so only the synchronous standby makes commits durable. That is safe where the standby is the storage, as on Neon; otherwise a power failure can corrupt this server'
-      : 'it is off, so a power failure can corrupt the database and lose messages',
-    command: `psql URL-AS-A-SUPERUSER -c 'ALTER SYSTEM SET fsync = on' -c 'SELECT pg_reload_conf()'`,
-  };
+  if (hasFsync) return passed('durability', 'fsync is on');
+  const why = hasSynchronousStandby
+    ? 'it is off, so only the synchronous standby makes commits durable. That is safe where the standby is the storage, as on Neon; otherwise a power failure can corrupt this server'
+    : 'it is off, so a power failure can corrupt the database and lose messages';
+  const command = `psql URL-AS-A-SUPERUSER -c 'ALTER SYSTEM SET fsync = on' -c 'SELECT pg_reload_conf()'`;
+  const fsync = warningFinding('fsync', why, command);
   // Test servers usually run without fsync.
   return isLocal || hasSynchronousStandby ? { notes: [fsync] } : { findings: [fsync] };
 }

@@ -1,5 +1,6 @@
-import { type CheckResult, type Facts, merged } from './facts.ts';
+import type { CheckResult, Facts } from './facts.ts';
 import { fixesFor } from './fixes.ts';
+import { failed, merged, passed, skipped } from './results.ts';
 
 /**
  * Checks that the retry queues are running. Their tasks hold no message, so a dropped task loses
@@ -10,11 +11,11 @@ export function decideRetryQueues({ retryQueues = [], place }: Facts): Required<
   return merged(
     retryQueues.map(({ name, state }): CheckResult => {
       const what = `retry queue ${name}`;
-      if ('unchecked' in state) return { notChecked: [{ what, why: state.unchecked }] };
-      if (state.value === 'running') return { checked: [{ what, found: 'it is running' }] };
+      if ('unchecked' in state) return skipped(what, state.unchecked);
+      if (state.value === 'running') return passed(what, 'it is running');
       const why = `it is ${state.value}, so its function is not woken when a retry or a delayed message is due`;
       const command = state.value === 'missing' ? fixes.createQueue(name) : fixes.resumeQueue(name);
-      return { findings: [{ level: 'error', what, why, command }] };
+      return failed(what, why, command);
     }),
   );
 }

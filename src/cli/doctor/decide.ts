@@ -9,20 +9,22 @@ import { mismatchesOf } from './decide-consuming.ts';
 import { decideFields, decideIndexes } from './decide-indexes.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import { decideRetryQueues } from './decide-retry-queues.ts';
-import {
-  type CheckResult,
-  type Client,
-  type DeploymentLocation,
-  type Facts,
-  type Finding,
-  type FoundSubscription,
-  merged,
-  type Reach,
-  type ServiceName,
-  type Told,
-  type Unchecked,
+import type {
+  CheckResult,
+  Client,
+  DeploymentLocation,
+  Facts,
+  Finding,
+  FoundSubscription,
+  Reach,
+  ServiceName,
+  Subscription,
+  Told,
+  Topic,
+  Unchecked,
 } from './facts.ts';
 import { fixesFor } from './fixes.ts';
+import { errorFinding, failed, merged, skipped } from './results.ts';
 
 export type Diagnosis = Omit<Required<CheckResult>, 'checked'>;
 
@@ -32,12 +34,12 @@ export function diagnose(facts: Facts): Diagnosis {
     settingsOf(facts),
     clientsOf(facts),
     servicesOf(facts),
-    facts.postgres && facts.place.postgres
-      ? decidePostgres(facts.postgres, facts.place.postgres, isLocal(facts.place))
-      : {},
+    postgresOf(facts),
     { findings: facts.heldWork ?? [] },
-    topicsOf(facts),
-    subscriptionsOf(facts),
+    ...facts.topics.map((topic) => decideTopic(topic, facts.place)),
+    ...facts.subscriptions.map((one) =>
+      decideSubscription(one, facts.place, (found) => mismatchFindings(facts, one.name, found)),
+    ),
     decideIndexes(facts.indexes),
     facts.fields ? decideFields(facts.fields) : {},
     attentionOf(facts),
@@ -49,7 +51,8 @@ export function diagnose(facts: Facts): Diagnosis {
   return { findings: withoutDuplicates(findings), notChecked, notes };
 }
 
-type Part = Partial<Diagnosis>;
+export const postgresOf = ({ postgres, place }: Facts): CheckResult =>
+  postgres && place.postgres ? decidePostgres(postgres, place.postgres, isLocal(place)) : {};
 
 /** Removes duplicate findings, because two rules may ask for the same change. */
 const withoutDuplicates = (findings: readonly Finding[]): Finding[] =>
@@ -58,23 +61,19 @@ const withoutDuplicates = (findings: readonly Finding[]): Finding[] =>
       findings.findIndex((other) => other.what === what && other.command === command) === index,
   );
 
-export const settingsOf = ({ settings }: Pick<Facts, 'settings'>): Part => ({
-  findings: settings.map(({ name, why }) => ({
-    level: 'error',
-    what: `setting ${name}`,
-    ...(why.startsWith('RELEASE_ACCOUNT is not set')
-      ? {
-          why: `${why}. Set it to the account whose tokens the tasks carry`,
-          command: 'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT',
-        }
-      : {
-          why: `${why}. No program starts with this value; unset it to use the default`,
-          command: `unset ${name}`,
-        }),
-  })),
+export const settingsOf = ({ settings }: Pick<Facts, 'settings'>): CheckResult => ({
+  findings: settings.map(({ name, why }) => {
+    const [advice, command] = why.startsWith('RELEASE_ACCOUNT is not set')
+      ? [
+          'Set it to the account whose tokens the tasks carry',
+          'export RELEASE_ACCOUNT=EMAIL-OF-THE-ACCOUNT',
+        ]
+      : ['No program starts with this value; unset it to use the default', `unset ${name}`];
+    return errorFinding(`setting ${name}`, `${why}. ${advice}`, command);
+  }),
 });
 
-const clientsOf = ({ clients }: Facts): Part => ({
+const clientsOf = ({ clients }: Facts): CheckResult => ({
   findings: clients
     .filter((client) => !isSupportedVersion(client))
     .map(({ name, installed, range }) => ({
@@ -112,112 +111,89 @@ const serviceNames: Readonly<Record<ServiceName, string>> = {
   tasks: 'Cloud Tasks',
 };
 
-export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'>): Part {
+export function servicesOf({ services, place }: Pick<Facts, 'services' | 'place'>) {
   const fixes = fixesFor(place);
-  const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
-  const found = (name: ServiceName, reach: Reach): Omit<Finding, 'level' | 'what'> | undefined => {
-    switch (reach) {
+  const check = ([name, reach]: [ServiceName, Told<Reach>]): CheckResult => {
+    const [what, address] = [serviceNames[name], place.emulators[name]];
+    if ('unchecked' in reach) return skipped(what, reach.unchecked);
+    switch (reach.value) {
       case 'answers':
-        return undefined;
+        return {};
       case 'silent':
-        return {
-          why: nothingListensAt(place.emulators[name]),
-          command: fixes.startEmulator(),
-        };
+        return failed(what, nothingListensAt(address), fixes.startEmulator());
       case 'slow':
-        return {
-          why: `${place.emulators[name]} accepts connections, but did not respond in time. It may be busy, or another program`,
-          command: 'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor',
-        };
+        return failed(
+          what,
+          `${address} accepts connections, but did not respond in time. It may be busy, or another program`,
+          'PROBE_TIMEOUT_MS=60000 npx pubsub-toolkit doctor',
+        );
       case 'disabled':
-        return {
-          why: `its API is not enabled in project ${place.projectId}`,
-          command: fixes.enable(name),
-        };
+        return failed(
+          what,
+          `its API is not enabled in project ${place.projectId}`,
+          fixes.enable(name),
+        );
       case 'stranger':
-        return { why: 'no valid credentials were found', command: fixes.login() };
+        return failed(what, 'no valid credentials were found', fixes.login());
       case 'elsewhere':
-        return {
-          why: 'its emulator variable is not set, so this shell mixes emulators with Google Cloud',
-          command: fixes.useEmulator(name),
-        };
+        return failed(
+          what,
+          'its emulator variable is not set, so this shell mixes emulators with Google Cloud',
+          fixes.useEmulator(name),
+        );
       case 'missing':
-        return {
-          why: `project ${place.projectId} has no database ${place.database}; choose a LOCATION near your services, since it cannot be changed later`,
-          command: fixes.createDatabase(),
-        };
+        return failed(
+          what,
+          `project ${place.projectId} has no database ${place.database}; choose a LOCATION near your services, since it cannot be changed later`,
+          fixes.createDatabase(),
+        );
     }
   };
-  for (const [name, told] of Object.entries(services) as [ServiceName, Told<Reach>][]) {
-    const what = serviceNames[name];
-    if ('unchecked' in told) notChecked.push({ what, why: told.unchecked });
-    else {
-      const wrong = found(name, told.value);
-      if (wrong) findings.push({ level: 'error', what, ...wrong });
-    }
-  }
-  return { findings, notChecked };
+  return merged((Object.entries(services) as [ServiceName, Told<Reach>][]).map(check));
 }
 
-export function topicsOf({ topics, place }: Pick<Facts, 'topics' | 'place'>): Part {
+export function decideTopic(topic: Topic, place: DeploymentLocation): CheckResult {
+  const { name, need, isForLetters, subscriptions } = topic;
   const fixes = fixesFor(place);
-  const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
-  for (const { name, need, isForLetters, subscriptions } of topics) {
-    const what = `topic ${name}`;
-    const subscribe = fixes.createSubscription(shortName(name), name, 'deadLetters');
-    if ('unchecked' in subscriptions) notChecked.push({ what, why: subscriptions.unchecked });
-    else if (subscriptions.value === undefined) {
-      const create = fixes.createTopic(name);
-      findings.push({
-        level: 'error',
-        what,
-        why: `it does not exist, but ${need}`,
-        command: isForLetters ? `${create} && ${subscribe}` : create,
-      });
-    } else if (isForLetters && subscriptions.value.length === 0)
-      findings.push({
-        level: 'error',
-        what,
-        why: 'it has no subscription, so Pub/Sub drops what is published to it',
-        command: subscribe,
-      });
+  const what = `topic ${name}`;
+  const subscribe = fixes.createSubscription(shortName(name), name, 'deadLetters');
+  if ('unchecked' in subscriptions) return skipped(what, subscriptions.unchecked);
+  if (subscriptions.value === undefined) {
+    const create = fixes.createTopic(name);
+    const command = isForLetters ? `${create} && ${subscribe}` : create;
+    return failed(what, `it does not exist, but ${need}`, command);
   }
-  return { findings, notChecked };
+  return isForLetters && subscriptions.value.length === 0
+    ? failed(what, 'it has no subscription, so Pub/Sub drops what is published to it', subscribe)
+    : {};
 }
 
 /** Pub/Sub's name for the topic of a subscription whose topic was deleted. */
 const deletedTopic = '_deleted-topic_';
 
-const subscriptionsOf = (facts: Facts): Part =>
-  usableSubscriptionsOf(facts, (name, found) => mismatchFindings(facts, name, found));
-
 /** @param check returns the findings of a subscription that exists and has a topic */
-export function usableSubscriptionsOf(
-  { subscriptions, place }: Pick<Facts, 'subscriptions' | 'place'>,
-  check: (name: string, found: FoundSubscription) => readonly Finding[],
-): Part {
+export function decideSubscription(
+  { name, found, registeredTopic, use }: Subscription,
+  place: DeploymentLocation,
+  check: (found: FoundSubscription) => readonly Finding[],
+): CheckResult {
   const fixes = fixesFor(place);
-  const [findings, notChecked]: [Finding[], Unchecked[]] = [[], []];
-  for (const { name, found, registeredTopic, use } of subscriptions) {
-    const what = `subscription ${name}`;
-    if ('unchecked' in found) notChecked.push({ what, why: found.unchecked });
-    else if (found.value === undefined)
-      findings.push({
-        level: 'error',
-        what,
-        why: `it does not exist${registeredTopic ? '' : ". Check the topic's name in this command"}`,
-        command: fixes.createSubscription(name, registeredTopic || shortName(name), use),
-      });
-    else if (found.value.topic === deletedTopic)
-      findings.push({
-        level: 'error',
-        what,
-        why: 'its topic was deleted, so it gets no new messages. This command also deletes its backlog',
-        command: fixes.deleteSubscription(name),
-      });
-    else if (registeredTopic === undefined) findings.push(...check(name, found.value));
+  const what = `subscription ${name}`;
+  if ('unchecked' in found) return skipped(what, found.unchecked);
+  if (found.value === undefined) {
+    const why = `it does not exist${registeredTopic ? '' : ". Check the topic's name in this command"}`;
+    return failed(
+      what,
+      why,
+      fixes.createSubscription(name, registeredTopic || shortName(name), use),
+    );
   }
-  return { findings, notChecked };
+  if (found.value.topic === deletedTopic) {
+    const why =
+      'its topic was deleted, so it gets no new messages. This command also deletes its backlog';
+    return failed(what, why, fixes.deleteSubscription(name));
+  }
+  return registeredTopic === undefined ? { findings: check(found.value) } : {};
 }
 
 /**
@@ -289,7 +265,7 @@ export const shellOf = ({ projectId, emulators }: DeploymentLocation): Shell => 
   tasksEmulator: emulators.tasks,
 });
 
-function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts): Part {
+function attentionOf({ attention, without, topics, place, heldWork = [] }: Facts): CheckResult {
   const absent = Object.entries({ outbox: without.outbox, streams: without.streams }).flatMap(
     ([what, why]) => (why ? [{ what, why }] : []),
   );
@@ -326,25 +302,22 @@ export function stoppedQueue(queue: string, state: string, place: DeploymentLoca
     ? '. Cloud Tasks rejects the name of a deleted queue for days: then TASK_QUEUES must name a new one'
     : '';
   const why = `it is ${state}, so its delayed messages wait for a worker or a scheduled call, and handler-less ones are not published${deleted}`;
-  return {
-    level: 'error',
-    what: `queue ${queue}`,
-    why,
-    command: isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue),
-  };
+  const command = isMissing ? fixes.createQueue(queue) : fixes.resumeQueue(queue);
+  return errorFinding(`queue ${queue}`, why, command);
 }
 
 /**
  * Warns of Google Cloud defaults that drop messages after days. Skipped on an emulator, which never
  * runs that long.
  */
-const limitsOf = (facts: Facts): Part => (isLocal(facts.place) ? {} : lossyDefaultsOf(facts));
+const limitsOf = (facts: Facts): CheckResult =>
+  isLocal(facts.place) ? {} : lossyDefaultsOf(facts);
 
 export function lossyDefaultsOf({
   subscriptions,
   attemptLimits = [],
   place,
-}: Pick<Facts, 'subscriptions' | 'attemptLimits' | 'place'>): Part {
+}: Pick<Facts, 'subscriptions' | 'attemptLimits' | 'place'>): CheckResult {
   const fixes = fixesFor(place);
   const expiring = subscriptions.filter(({ found }) => 'value' in found && found.value?.expires);
   return {
@@ -364,15 +337,11 @@ export function lossyDefaultsOf({
 }
 
 /** Reports Redis as not checked, because testing Redis needs a write. */
-export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): Part =>
+export const redisOf = ({ usesRedis }: Pick<Facts, 'usesRedis'>): CheckResult =>
   usesRedis
-    ? {
-        notChecked: [
-          {
-            what: 'Redis',
-            why: 'testing it needs a write, which consumers do when they start',
-            command: 'redis-cli -u "$REDIS_URL" ping',
-          },
-        ],
-      }
+    ? skipped(
+        'Redis',
+        'testing it needs a write, which consumers do when they start',
+        'redis-cli -u "$REDIS_URL" ping',
+      )
     : {};

@@ -219,11 +219,3 @@ export type CheckResult = {
   /** Warnings that do not change the exit code. */
   readonly notes?: readonly Finding[];
 };
-
-/** Merges the outcomes of several checks. */
-export const merged = (outcomes: readonly CheckResult[]): Required<CheckResult> => ({
-  findings: outcomes.flatMap(({ findings = [] }) => findings),
-  notChecked: outcomes.flatMap(({ notChecked = [] }) => notChecked),
-  checked: outcomes.flatMap(({ checked = [] }) => checked),
-  notes: outcomes.flatMap(({ notes = [] }) => notes),
-});

@@ -163,11 +163,12 @@ export async function gatherFacts({
     say('reading topics and TTL policies');
     const fields = isFirestore && (await fieldsOf(cloudAdmin(place), indexes, place, scope));
     const current = registered.filter((one) => !retiredAs(retired, one));
+    const outboxTopics = 'value' in outbox ? outbox.value : [];
     const needs = neededTopics(
       [settings, ...functions.map((one) => one.sound.settings)],
       subscriptions,
       current,
-      'value' in outbox ? outbox.value : [],
+      outboxTopics,
       place,
     );
     const topics = isPubsub
@@ -178,7 +179,7 @@ export async function gatherFacts({
       ...current.flatMap(({ deadLetterTopic }) => nameIn(deadLetterTopic, place) || []),
     ]);
     const held = hasDatabase
-      ? await told(place, () => heldWorkFindings(runtime, 'value' in outbox ? outbox.value : []))
+      ? await told(place, () => heldWorkFindings(runtime, outboxTopics))
       : unread;
     return {
       place: where,
@@ -324,51 +325,29 @@ function neededTopics(
   outbox: readonly string[],
   place: DeploymentLocation,
 ): Need[] {
-  type Row = readonly [name: string, need: string, isForLetters?: true];
-  const needs: readonly Row[] = [
-    ...services.map(
-      ({ DEAD_LETTER_TOPIC }): Row => [
-        DEAD_LETTER_TOPIC,
-        'DEAD_LETTER_TOPIC sends dead letters there',
-        true,
-      ],
-    ),
-    ...subscriptions.map(
-      ({ name, found }) =>
-        [
-          ('value' in found && found.value?.deadLetterTopic) || '',
-          `subscription ${name} sends dead letters there`,
-          true,
-        ] as const,
-    ),
-    ...subscriptions.flatMap(({ name, found, registeredTopic }) =>
-      'value' in found && !found.value
-        ? [[registeredTopic || name, `subscription ${name} needs a topic`] as const]
-        : [],
-    ),
-    ...services.flatMap(({ FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK }): Row[] => [
-      [FINAL_TOPIC, 'FINAL_TOPIC is where delayed messages go when they are due'],
-      ...TARGET_TOPICS.split(',').map(
-        (name) => [name, 'TARGET_TOPICS lets messages name it'] as const,
-      ),
-      [FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go'],
-      [/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it'],
-    ]),
-    ...registered.map(
-      ({ consumer, deadLetterTopic, storesDeadLetters }) =>
-        [
-          storesDeadLetters ? '' : deadLetterTopic,
-          `consumer ${quoted(consumer)} sends dead letters there`,
-          true,
-        ] as const,
-    ),
-    ...outbox.map((topic) => [topic, 'messages for it wait in the outbox'] as const),
-  ];
   const topics = new Map<string, Need>();
-  for (const [given, need, isForLetters = false] of needs) {
+  const add = (given: string, need: string, isForLetters = false) => {
     const name = nameIn(given, place);
     if (name !== '' && !topics.has(name)) topics.set(name, { name, need, isForLetters });
+  };
+  const addForLetters = (topic: string, sender: string) =>
+    add(topic, `${sender} sends dead letters there`, true);
+  for (const settings of services) addForLetters(settings.DEAD_LETTER_TOPIC, 'DEAD_LETTER_TOPIC');
+  for (const { name, found } of subscriptions)
+    if ('value' in found && found.value)
+      addForLetters(found.value.deadLetterTopic, `subscription ${name}`);
+  for (const { name, found, registeredTopic } of subscriptions)
+    if ('value' in found && !found.value)
+      add(registeredTopic || name, `subscription ${name} needs a topic`);
+  for (const { FINAL_TOPIC, TARGET_TOPICS, FIFO_LANE_TOPIC, SINK } of services) {
+    add(FINAL_TOPIC, 'FINAL_TOPIC is where delayed messages go when they are due');
+    for (const name of TARGET_TOPICS.split(',')) add(name, 'TARGET_TOPICS lets messages name it');
+    add(FIFO_LANE_TOPIC, 'FIFO_LANE_TOPIC is where diverted streams go');
+    add(/^topic:(.+)/.exec(SINK)?.[1] ?? '', 'SINK publishes to it');
   }
+  for (const { consumer, deadLetterTopic, storesDeadLetters } of registered)
+    if (!storesDeadLetters) addForLetters(deadLetterTopic, `consumer ${quoted(consumer)}`);
+  for (const topic of outbox) add(topic, 'messages for it wait in the outbox');
   return [...topics.values()];
 }
 

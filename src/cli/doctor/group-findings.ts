@@ -10,8 +10,8 @@ import { formatInstant } from '../../shared/core/diagnosis.ts';
 import { quoted } from '../../shared/core/quoted.ts';
 import type { DeadLetterGroup } from '../../shared/failures/dead-letters/causes.ts';
 import { repeatOf } from '../../shared/failures/dead-letters/decide-repeats.ts';
+import { shortIdOf } from '../../shared/failures/dead-letters/group-key.ts';
 import { errorCommandsOf } from '../advice/printed-commands.ts';
-import { commandOfGroup } from '../dead-letters/command-of-group.ts';
 import { lettersText, unsplitText } from '../dead-letters/lines.ts';
 import { commandsOf, inspectionOf, type Shell } from './action-commands.ts';
 import { commandsOfGroup, streamsText } from './blocked-groups.ts';
@@ -91,6 +91,9 @@ export function findingOfLetters(group: DeadLetterGroup): Finding {
   const { subscription, consumer, reason, count, failure, oldestAtMs, outOfOrder, latestId } =
     group;
   const needsDecision = repeatOf(reason) !== undefined;
+  // Selects exactly the dead letters of this group. `discard` then asks for `--yes`.
+  const commandOf = (verb: string) =>
+    toolkitCommand(`dead-letters ${verb}`, { group: shortIdOf(group) });
   const others = [needsDecision ? 'retry' : 'list', 'discard'] as const;
   return {
     level: 'error',
@@ -108,9 +111,9 @@ export function findingOfLetters(group: DeadLetterGroup): Finding {
         : 'Fix the cause, then retry them.',
       ...orderAdviceOf(outOfOrder),
     ],
-    command: commandOfGroup(needsDecision ? 'list' : 'retry', group),
+    command: commandOf(needsDecision ? 'list' : 'retry'),
     otherCommands: [
-      ...others.map((action) => ({ action, command: commandOfGroup(action, group) })),
+      ...others.map((action) => ({ action, command: commandOf(action) })),
       ...replayCommandsOf(outOfOrder),
       ...errorCommandsOf(failure, { letterId: latestId }),
     ],

@@ -6,11 +6,11 @@ import { fullSubscriptionName, fullTopicName } from '../../shared/core/message.t
 import { isReleaseRecorded } from '../../shared/delay/release-record.ts';
 import { type Asking, nameIn, statusOf, told } from './ask.ts';
 import {
+  decideSubscription,
+  decideTopic,
   isLocal,
   lossyDefaultsOf,
   stoppedQueue,
-  topicsOf,
-  usableSubscriptionsOf,
 } from './decide.ts';
 import { checkedIndexes, soundQueue } from './decide-checked.ts';
 import { decideIndexes } from './decide-indexes.ts';
@@ -24,39 +24,26 @@ import {
 } from './decide-live.ts';
 import { decidePostgres } from './decide-postgres.ts';
 import type { PushRoute } from './decide-routes.ts';
-import {
-  type CheckResult,
-  type Finding,
-  type Index,
-  merged,
-  type PostgresLocation,
-  type Subscription,
-} from './facts.ts';
+import type { CheckResult, Finding, Index, PostgresLocation, Subscription } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import type { Live } from './live-context.ts';
 import { readPostgres } from './read-postgres.ts';
 import { type Need, readTopic } from './read-pubsub.ts';
+import { failed, merged, passed, skipped } from './results.ts';
 import { queuesOf } from './terraform-output.ts';
 
 // This file holds the steps of `doctor --live` that change nothing.
 
 const isSound = ({ findings = [] }: CheckResult): boolean => findings.length === 0;
-const skipped = (what: string, why: string): CheckResult => ({ notChecked: [{ what, why }] });
 
 /**
  * Checks database access with a real read; the probes test writes later. Firestore has no
  * `testIamPermissions`, and the project-level call misses a grant on a single database.
  */
-export async function checkDatabase({
-  place,
-  account,
-  runtime,
-  admin,
-}: Live): Promise<CheckResult> {
+export async function checkDatabase(live: Live): Promise<CheckResult> {
+  const { place, account, runtime, admin } = live;
   const what = `database ${place.database}`;
-  const fault = (why: string, command: string): CheckResult => ({
-    findings: [{ level: 'error', what, why, command }],
-  });
+  const fault = (why: string, command: string) => failed(what, why, command);
   const database = await told(place, admin.firestore.database);
   if ('value' in database && database.value.type === 'DATASTORE_MODE')
     return fault(
@@ -65,7 +52,7 @@ export async function checkDatabase({
     );
   try {
     await (await runtime.store()).ready();
-    return { checked: [{ what, found: 'this account may read it' }] };
+    return passed(what, 'this account may read it');
   } catch (error) {
     if (statusOf(error) !== grpcCode.permissionDenied) throw error;
     const why = `this account may not read it: it lacks roles/datastore.user, or FIRESTORE_DATABASE is wrong (${textOf(error)})`;
@@ -145,7 +132,7 @@ export async function checkTopics(
     ...(settings.DEAD_LETTER_TOPIC ? [settings.DEAD_LETTER_TOPIC] : letters),
   ].map((name) => nameIn(name, place));
   const outcomes = [...byName].map(async ([name, need]) => {
-    const exists = topicsOf({ topics: [await readTopic(pubsub, { ...need, name }, place)], place });
+    const exists = decideTopic(await readTopic(pubsub, { ...need, name }, place), place);
     if (!isSound(exists) || !published.includes(name)) return exists;
     return merged([
       exists,
@@ -167,8 +154,7 @@ export async function checkSubscriptions(
   if (subscriptions.length === 0)
     return skipped('subscriptions', "name the service's subscriptions with --subscription");
   const outcomes = subscriptions.map(async (subscription): Promise<CheckResult> => {
-    const facts = { subscriptions: [subscription], place };
-    const exists = usableSubscriptionsOf(facts, () => []);
+    const exists = decideSubscription(subscription, place, () => []);
     if (!isSound(exists)) return exists;
     const [one] = foundIn([subscription]);
     // Only a pull subscription needs the `consume` permission. If the subscription could not be
@@ -177,11 +163,11 @@ export async function checkSubscriptions(
     const grants = one?.found.push
       ? {}
       : await checkPubsubGrants(live, 'subscription', subscription.name, [needed]);
-    const lasts = one &&
-      !one.found.expires && {
-        checked: [{ what: `subscription ${one.name}`, found: 'it never expires' }],
-      };
-    return merged([isSound(grants) ? exists : {}, grants, lasts || lossyDefaultsOf(facts)]);
+    const expiry =
+      one && !one.found.expires
+        ? passed(`subscription ${one.name}`, 'it never expires')
+        : lossyDefaultsOf({ subscriptions: [subscription], place });
+    return merged([isSound(grants) ? exists : {}, grants, expiry]);
   });
   return merged(await Promise.all(outcomes));
 }
@@ -286,10 +272,7 @@ export async function checkQueues(live: Live): Promise<CheckResult> {
         );
     if ('value' in read) return merged([settingsOf(queue, read.value), grants]);
     const command = fixesFor(place).grant('cloudtasks.viewer', account, queue);
-    return merged([
-      grants,
-      { notChecked: [{ what: `state and attempts of ${what}`, why: read.unchecked, command }] },
-    ]);
+    return merged([grants, skipped(`state and attempts of ${what}`, read.unchecked, command)]);
   });
   return merged(await Promise.all(outcomes));
 }
@@ -312,23 +295,15 @@ export async function checkReleaseDatabase({ place, scope, runtime }: Live): Pro
   if ('url' in release) return unknown;
   const address = { queue, service: release.service ?? '' };
   if (await isReleaseRecorded((await runtime.store()).releases, address))
-    return {
-      checked: [
-        {
-          what,
-          found: `it reads ${place.postgres ? `the schema ${place.postgres.schema}` : place.database}`,
-        },
-      ],
-    };
+    return passed(
+      what,
+      `it reads ${place.postgres ? `the schema ${place.postgres.schema}` : place.database}`,
+    );
   if (place.postgres) return unknown;
   const elsewhere = await told(place, async () =>
     runtime.readTerraformStore?.(({ releases }) => isReleaseRecorded(releases, address)),
   );
   if (!('value' in elsewhere && elsewhere.value)) return unknown;
   const why = `the release service reads the database ${terraformDatabase} and FIRESTORE_DATABASE is ${place.database}, so no delayed message is published`;
-  return {
-    findings: [
-      { level: 'error', what, why, command: `export FIRESTORE_DATABASE=${terraformDatabase}` },
-    ],
-  };
+  return failed(what, why, `export FIRESTORE_DATABASE=${terraformDatabase}`);
 }

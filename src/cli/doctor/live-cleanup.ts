@@ -1,5 +1,4 @@
 import { operatorOf } from '../../operator/operator.ts';
-import type { TaskState } from '../../shared/backends/google/admin.ts';
 import { grpcCode } from '../../shared/backends/google/grpc.ts';
 import type { ProbeRun, ProbeStore } from '../../shared/backends/store/probes.ts';
 import { shortName } from '../../shared/core/names.ts';
@@ -7,10 +6,10 @@ import type { TaskName } from '../../shared/core/ports.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import { taskNamesOf } from '../../shared/delay/entries.ts';
 import { ledgerKeyOf } from '../../shared/delay/ledger.ts';
-import { statusOf, told } from './ask.ts';
+import { statusOf } from './ask.ts';
 import type { Live } from './live-context.ts';
 import { namesOf } from './live-names.ts';
-import { followUpsOf } from './live-tasks.ts';
+import { followUpsOf, readTask } from './live-tasks.ts';
 
 /** The wait for an attempt that began just before its task was deleted. */
 const graceMs = 2_000;
@@ -66,17 +65,13 @@ async function endDelay(live: Live, id: string, runsEarly: boolean): Promise<boo
  * Waits briefly for a task's running attempt to end.
  * @returns whether the task is known to have no running attempt
  */
-async function untilIdle({ place, admin }: Live, { queue, id }: TaskName): Promise<boolean> {
+async function untilIdle(live: Live, { queue, id }: TaskName): Promise<boolean> {
   const { clock } = system;
-  const gone = [grpcCode.notFound, grpcCode.failedPrecondition].map((code) => [code, {}] as const);
-  for (
-    const untilMs = clock.monotonicMs() + Math.min(place.timeoutMs / 2, 10_000);
-    ;
-    await pause(clock, 100)
-  ) {
-    const task = await told<TaskState>(place, () => admin.task(`${queue}/tasks/${id}`), gone);
+  const untilMs = clock.monotonicMs() + Math.min(live.place.timeoutMs / 2, 10_000);
+  for (; ; await pause(clock, 100)) {
+    const task = await readTask(live, `${queue}/tasks/${id}`);
     if ('unchecked' in task) return false;
-    if (!task.value.lastAttempt || task.value.lastAttempt.responseStatus) return true;
+    if (!task.value?.lastAttempt || task.value.lastAttempt.responseStatus) return true;
     if (clock.monotonicMs() > untilMs) return false;
   }
 }

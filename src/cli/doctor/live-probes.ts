@@ -22,6 +22,7 @@ import { namesOf } from './live-names.ts';
 import type { RouteProbes } from './live-routes.ts';
 import type { Until } from './live-steps.ts';
 import { farDelayMs, followUpsOf, readTask } from './live-tasks.ts';
+import { passed } from './results.ts';
 
 const delayMs = 1_000;
 /**
@@ -43,10 +44,8 @@ export function createProbes(
 ) {
   const { place, environment, settings, admin } = live;
   const names = namesOf(run);
-  const {
-    postgres,
-    delays: { needsNoTask },
-  } = live.runtime.config;
+  const { postgres } = live.runtime.config;
+  const { needsNoTask } = live.runtime.config.delays;
   // An emulator has no App Engine app to handle the tasks of delayed messages, so this process
   // handles them itself, as `connect` does.
   const standsIn =
@@ -100,7 +99,7 @@ export function createProbes(
   const text = 'a probe of pubsub-toolkit doctor';
   const send = (key: string, more: object = {}) =>
     runtime.publish(topic, [{ key, text, ...more }], undefined);
-  const ok = (what: string, found: string): CheckResult => ({ checked: [{ what, found }] });
+
   const expectKeys = (start: string, expected: readonly string[]) => {
     const keys = runsOf(start).map(({ key }) => key);
     if (keys.join() !== expected.join())
@@ -171,7 +170,7 @@ export function createProbes(
         const by = hasStoodIn ? 'doctor itself, as no worker was faster' : 'a worker';
         return (
           runsOf(names.delayed).length > 0 &&
-          ok('delay', `a delayed message waited in the database, and was published by ${by}`)
+          passed('delay', `a delayed message waited in the database, and was published by ${by}`)
         );
       }
       if (nowMs < record.dueAtMs + workersFirstMs) return undefined;
@@ -218,7 +217,7 @@ export function createProbes(
         () => duplicates > before || runsOf(names.once).length > 1,
       );
       expectKeys(names.once, [names.once]);
-      return ok('once', 'one key was published twice, and handled once');
+      return passed('once', 'one key was published twice, and handled once');
     },
 
     async inOrder(until: Until): Promise<CheckResult> {
@@ -244,7 +243,7 @@ export function createProbes(
       await sendNumber(1);
       await until('not all three messages were handled', () => runsOf(names.ordered).length >= 3);
       expectKeys(names.ordered, [1, 2, 3].map(keyOf));
-      return ok('in order', 'sequence numbers 3, 2, 1 were handled as 1, 2, 3');
+      return passed('in order', 'sequence numbers 3, 2, 1 were handled as 1, 2, 3');
     },
 
     async transaction(until: Until): Promise<CheckResult> {
@@ -261,7 +260,7 @@ export function createProbes(
       await until('the messages have not left the outbox', () =>
         messages.every(({ key }) => runsOf(key).length > 0),
       );
-      return ok(
+      return passed(
         'transaction',
         'two messages were committed, published from the outbox, and handled',
       );
@@ -293,7 +292,10 @@ export function createProbes(
           const by = hasStoodIn
             ? 'doctor itself, as no release service is configured,'
             : 'the release service';
-          return ok('delay', `${by} published a delayed message ${lateMs} ms after its due time`);
+          return passed(
+            'delay',
+            `${by} published a delayed message ${lateMs} ms after its due time`,
+          );
         }
         if (record.state === 'fired') return undefined;
         const state = await readTask(live, task);
@@ -326,10 +328,10 @@ export function createProbes(
       const { record, task } = await entryOf(names.cancelled);
       if (outcome !== 'cancelled' || record.state !== 'cancelled')
         throw new Error(`cancel returned ${outcome}, and the message is ${record.state}`);
-      if (needsNoTask) return ok('cancel', 'a delayed message was cancelled');
+      if (needsNoTask) return passed('cancel', 'a delayed message was cancelled');
       if ('value' in (await told(place, () => admin.task(task))))
         throw new Error('the task of the cancelled message still exists');
-      return ok('cancel', 'a delayed message was cancelled, and its task deleted');
+      return passed('cancel', 'a delayed message was cancelled, and its task deleted');
     },
 
     async deadLetter(until: Until): Promise<CheckResult> {
@@ -341,7 +343,7 @@ export function createProbes(
             selectionOf('doctor', { consumer: run.name, key: names.poison }),
           )) > 0,
       );
-      return ok('dead letter', 'a rejected message was stored as a dead letter');
+      return passed('dead letter', 'a rejected message was stored as a dead letter');
     },
 
     /** Waits for the calls in flight, after which nothing more is written. */

@@ -17,11 +17,12 @@ import {
   type ProbeResult,
   type PushRoute,
 } from './decide-routes.ts';
-import { type CheckResult, merged } from './facts.ts';
+import type { CheckResult } from './facts.ts';
 import { type Live, memberOf } from './live-context.ts';
 import type { Until } from './live-steps.ts';
 import { readTask } from './live-tasks.ts';
 import type { Routes } from './read-routes.ts';
+import { merged, skipped } from './results.ts';
 
 export type RouteProbes = ReturnType<typeof createRouteProbes>;
 
@@ -111,9 +112,7 @@ export function createRouteProbes(
     return false;
   };
 
-  const unchecked = (why: string, command: string): CheckResult => ({
-    notChecked: [{ what: 'push URLs', why, command }],
-  });
+  const unchecked = (why: string, command?: string) => skipped('push URLs', why, command);
 
   /** Chooses the queue for test requests: the service's first queue, or else a temporary queue. */
   const openQueue = async (routes: readonly PushRoute[]): Promise<string | CheckResult> => {
@@ -148,12 +147,12 @@ export function createRouteProbes(
 
   return {
     async probePushes(until: Until, { routes, notChecked }: Routes): Promise<CheckResult> {
-      const skipped = (why: string) => ({ notChecked: [{ what: 'push URLs', why }] });
       if (routes.length === 0)
         return notChecked.length > 0
           ? { notChecked }
-          : skipped('no subscription that was read pushes');
-      if (runtime.config.lacksTasksEmulator) return skipped('CLOUD_TASKS_EMULATOR_HOST is not set');
+          : unchecked('no subscription that was read pushes');
+      if (runtime.config.lacksTasksEmulator)
+        return unchecked('CLOUD_TASKS_EMULATOR_HOST is not set');
       // `place.timeoutMs` is half of the step's timeout, so this deadline is at three quarters.
       const deadlineMs = clock.monotonicMs() + 1.5 * place.timeoutMs;
       const queue = await openQueue(routes);
@@ -169,7 +168,7 @@ export function createRouteProbes(
           const { account } = route.token;
           const why = `a probe carries a token of ${account}, on which this account lacks roles/iam.serviceAccountUser`;
           const command = gcloud.grant('iam.serviceAccountUser', member, account);
-          return { notChecked: [{ what: `push URL of ${route.subscription}`, why, command }] };
+          return skipped(`push URL of ${route.subscription}`, why, command);
         }
         return decidePushProbe(place, route, await resultOf(until, name, deadlineMs));
       });

@@ -7,9 +7,9 @@ import { fullTopicName, hash } from '../../shared/core/message.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { system } from '../../shared/core/time.ts';
 import { nameIn, statusOf } from './ask.ts';
-import { topicsOf } from './decide.ts';
+import { decideTopic } from './decide.ts';
 import { decideProbeTopic } from './decide-live.ts';
-import { type CheckResult, merged } from './facts.ts';
+import type { CheckResult } from './facts.ts';
 import { fixesFor } from './fixes.ts';
 import { checkPubsubGrants } from './live-checks.ts';
 import { cleanUp, purge, removeRouteProbes } from './live-cleanup.ts';
@@ -20,6 +20,7 @@ import { createProbes } from './live-probes.ts';
 import { createRouteProbes } from './live-routes.ts';
 import type { Until } from './live-steps.ts';
 import { readSubscription, readTopic } from './read-pubsub.ts';
+import { failed, merged, passed, skipped, warningFinding } from './results.ts';
 
 /** The shortest expiry that Pub/Sub allows is a day. */
 const temporarySubscription = {
@@ -82,9 +83,9 @@ export async function createStage(
     if ('unchecked' in subscriptions) {
       const why = `it cannot be read, so probes might reach other subscriptions; reading it requires roles/pubsub.viewer (${subscriptions.unchecked})`;
       const command = fixes.grant('pubsub.viewer', account, fullTopicName(topic, place.projectId));
-      return { findings: [{ level: 'error', what: `probe topic ${topic}`, why, command }] };
+      return failed(`probe topic ${topic}`, why, command);
     }
-    if (!subscriptions.value) return topicsOf({ topics: [found], place });
+    if (!subscriptions.value) return decideTopic(found, place);
     const read = await readSubscription(pubsub, subscription, place);
     const grants = merged([
       await checkPubsubGrants(live, 'topic', topic, ['pubsub.topics.publish']),
@@ -130,7 +131,7 @@ export async function createStage(
         fixes.createSubscription('ptk-probe', 'ptk-probe'),
         'export PROBE_TOPIC=ptk-probe',
       ].join(' && ');
-      return { findings: [{ level: 'error', what: 'probe topic', why, command }] };
+      return failed('probe topic', why, command);
     }
     await pubsub.createSubscription(topic, subscription, temporarySubscription);
     return {};
@@ -154,14 +155,8 @@ export async function createStage(
       isPulling = true;
       if (!run.hasOwnTopic) await purge(live, topic);
       await probes.subscribe();
-      return {
-        checked: [
-          {
-            what: 'probe setup',
-            found: `the database accepts writes; probes go to ${run.hasOwnTopic ? 'the temporary topic ' : ''}${topic}`,
-          },
-        ],
-      };
+      const kind = run.hasOwnTopic ? 'the temporary topic ' : '';
+      return passed('probe setup', `the database accepts writes; probes go to ${kind}${topic}`);
     },
 
     async cleanUp(): Promise<CheckResult> {
@@ -172,10 +167,9 @@ export async function createStage(
       // directly.
       if (runs.length === 0 && routeResources.length > 0) {
         await removeRouteProbes(live, routeResources);
-        return { checked: [{ what: 'cleanup', found: 'the tasks are removed' }] };
+        return passed('cleanup', 'the tasks are removed');
       }
-      if (runs.length === 0)
-        return { notChecked: [{ what: 'cleanup', why: 'this run has nothing to remove' }] };
+      if (runs.length === 0) return skipped('cleanup', 'this run has nothing to remove');
       const left: ProbeRun[] = [];
       const outcomes = runs.map(async (listed): Promise<CheckResult> => {
         const one = listed.name === name ? toClean : listed;
@@ -183,21 +177,17 @@ export async function createStage(
         try {
           if (await cleanUp(live, store, one)) return {};
           left.push(one);
-          return {
-            notChecked: [
-              {
-                what,
-                why: 'its delayed message is cancelled, and stays while the release service may be working on it; a later run removes it',
-              },
-            ],
-          };
+          return skipped(
+            what,
+            'its delayed message is cancelled, and stays while the release service may be working on it; a later run removes it',
+          );
         } catch (error) {
           left.push(one);
           const why = `they could not be removed, and the next run tries again: ${textOf(error)}`;
           const command = 'npx pubsub-toolkit doctor --live';
           return one === toClean
-            ? { findings: [{ level: 'warning', what, why, command }] }
-            : { notChecked: [{ what, why }] };
+            ? { findings: [warningFinding(what, why, command)] }
+            : skipped(what, why);
         }
       });
       const outcome = merged(await Promise.all(outcomes));
@@ -207,18 +197,8 @@ export async function createStage(
         await lock.release(left);
       }
       const earlier = runs.length > 1 ? `, also those of ${runs.length - 1} earlier run(s)` : '';
-      return {
-        ...outcome,
-        checked:
-          left.length > 0
-            ? []
-            : [
-                {
-                  what: 'cleanup',
-                  found: `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}`,
-                },
-              ],
-      };
+      const found = `${place.postgres ? 'rows' : 'documents'}, tasks and messages are removed${earlier}`;
+      return { ...outcome, checked: left.length > 0 ? [] : [{ what: 'cleanup', found }] };
     },
   };
 }

@@ -3,6 +3,7 @@ import { printable } from '../../shared/core/printable.ts';
 import { pause, system } from '../../shared/core/time.ts';
 import type { CheckResult, Finding } from './facts.ts';
 import { coloured, problemLines } from './lines.ts';
+import { merged, skipped } from './results.ts';
 
 export type Step = Required<CheckResult> & {
   readonly name: string;
@@ -25,7 +26,7 @@ export type StepsParts = {
   /** The finding of a step that threw or timed out. */
   readonly explain: (step: string, reason: string) => Finding;
   /** Applied to the outcome of each step. */
-  readonly amend?: (outcome: CheckResult) => CheckResult;
+  readonly amend: (outcome: CheckResult) => CheckResult;
   readonly onStart: (name: string) => void;
   readonly onEnd: (step: Step) => void;
 };
@@ -33,14 +34,7 @@ export type StepsParts = {
 const pollMs = 100;
 
 /** Runs steps one at a time, each until it ends, times out or is interrupted. */
-export function createSteps({
-  timeoutMs,
-  signal,
-  explain,
-  amend = (outcome) => outcome,
-  onStart,
-  onEnd,
-}: StepsParts) {
+export function createSteps({ timeoutMs, signal, explain, amend, onStart, onEnd }: StepsParts) {
   const { clock } = system;
   const steps: Step[] = [];
 
@@ -60,8 +54,7 @@ export function createSteps({
     };
     const { promise: ended, resolve } = Promise.withResolvers<CheckResult>();
     const fail = (reason: string) => isOver || resolve({ findings: [explain(name, reason)] });
-    const interrupt = () =>
-      mayInterrupt && resolve({ notChecked: [{ what: name, why: textOf(signal.reason) }] });
+    const interrupt = () => mayInterrupt && resolve(skipped(name, textOf(signal.reason)));
     const cancel = clock.after(timeoutMs, () => fail(`${awaited} after ${timeoutMs / 1_000} s`));
     signal.addEventListener('abort', interrupt);
     (async () => work(until))().then(resolve, (error: unknown) => fail(textOf(error)));
@@ -84,22 +77,10 @@ export function createSteps({
     if (signal.aborted && mayInterrupt) return false;
     onStart(name);
     const startMs = clock.monotonicMs();
-    const {
-      findings = [],
-      notChecked = [],
-      checked = [],
-      notes = [],
-    } = amend(await bounded(name, work, mayInterrupt));
+    const outcome = merged([amend(await bounded(name, work, mayInterrupt))]);
+    const { findings, checked } = outcome;
     const status = findings.length > 0 ? 'failed' : checked.length > 0 ? 'ok' : 'not checked';
-    const step = {
-      name,
-      status,
-      ms: Math.round(clock.monotonicMs() - startMs),
-      findings,
-      notChecked,
-      checked,
-      notes,
-    } as const;
+    const step: Step = { name, status, ms: Math.round(clock.monotonicMs() - startMs), ...outcome };
     steps.push(step);
     onEnd(step);
     return !signal.aborted && findings.every(({ level }) => level !== 'error');
@@ -108,15 +89,8 @@ export function createSteps({
 }
 
 /** Formats a step: its status line, followed by each fix and any further results. */
-export function stepLines({
-  name,
-  status,
-  ms,
-  findings,
-  notChecked,
-  checked,
-  notes,
-}: Step): string[] {
+export function stepLines(step: Step): string[] {
+  const { name, status, ms, findings, notChecked, checked, notes } = step;
   const [problem] = status === 'failed' ? findings : status === 'not checked' ? notChecked : [];
   const parts = problem
     ? [[problem.what, problem.why]]

@@ -7,12 +7,9 @@ import { findIdentity } from '../../shared/backends/google/identity.ts';
 import { invalid, ToolkitError, textOf } from '../../shared/core/errors.ts';
 import { lazy } from '../../shared/core/lazy.ts';
 import { shortName } from '../../shared/core/names.ts';
-import type { Environment } from '../../shared/core/options.ts';
-import { printable } from '../../shared/core/printable.ts';
 import { system, waitAtMost } from '../../shared/core/time.ts';
-import type { Dialog } from '../command-line/dialog.ts';
 import { UsageError } from '../command-line/failure.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import type { Location } from '../command-line/location.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { whereOf } from '../command-line/place.ts';
@@ -22,7 +19,8 @@ import { redisOf, servicesOf, settingsOf } from './decide.ts';
 import { decideFields, unenforced } from './decide-indexes.ts';
 import { decideFailure } from './decide-live.ts';
 import type { Scope } from './decide-scope.ts';
-import { type CheckResult, type Index, merged, type Subscription } from './facts.ts';
+import type { Target } from './decide-target.ts';
+import type { CheckResult, Index, Subscription, Unchecked } from './facts.ts';
 import { exitCodeOf, locatedResult, summaryLines } from './lines.ts';
 import * as checks from './live-checks.ts';
 import { type Live, unknownAccount } from './live-context.ts';
@@ -32,16 +30,10 @@ import { fieldsOf, indexesOf } from './read-indexes.ts';
 import type { PostgresTarget } from './read-postgres.ts';
 import { readSubscription } from './read-pubsub.ts';
 import { readRoutes } from './read-routes.ts';
+import { merged, passed, skipped } from './results.ts';
 import { soundSettings } from './sound-settings.ts';
-import type { DeployedFunction } from './terraform-output.ts';
 
-export type LiveCall = {
-  readonly flags: Invocation<'doctor'>['flags'];
-  readonly dialog?: Dialog | undefined;
-  readonly environment: Environment;
-  readonly scope: Scope;
-  readonly functions: readonly DeployedFunction[];
-  readonly subscriptions: readonly string[];
+type LiveTarget = Target & {
   /**
    * The subscriptions of the toolkit's functions. Only their push URLs and scheduled jobs are
    * checked, because the service that doctor runs as has no grants on these subscriptions.
@@ -49,8 +41,6 @@ export type LiveCall = {
   readonly functionSubscriptions: readonly string[];
   readonly postgres: PostgresTarget | undefined;
   readonly location: Location;
-  readonly print: (line: string) => void;
-  readonly say: (step: string) => void;
 };
 
 type Stage = Awaited<ReturnType<typeof createStage>>;
@@ -64,19 +54,12 @@ const silent = { debug() {}, info() {}, warn() {}, error() {} };
  * Checks a deployment, sends probes through it, and cleans up.
  * @returns the exit code: 1 if a step failed, 2 if it was interrupted
  */
-export async function runLive({
-  dialog,
-  flags,
-  environment: given,
-  scope,
-  subscriptions,
-  functions,
-  functionSubscriptions,
-  postgres,
-  location,
-  print,
-  say,
-}: LiveCall): Promise<number> {
+export async function runLive(
+  { flags, dialog }: Invocation<'doctor'>,
+  { print, say, report }: Context,
+  target: LiveTarget,
+): Promise<number> {
+  const { environment: given, scope, subscriptions, functions, postgres, location } = target;
   const timeoutMs = timeoutOf(flags.timeout);
   const probeTopic = flags['probe-topic'] ?? given.PROBE_TOPIC;
   const { settings, environment, wrong } = soundSettings({
@@ -166,7 +149,8 @@ export async function runLive({
       const obstacles = await check(live, run, flags.topic, names);
       try {
         const setUpFailure = await probe(stage, run, scope, obstacles);
-        const pushed = [...names, ...functionSubscriptions.map((name) => nameIn(name, place))];
+        const ofFunctions = target.functionSubscriptions.map((name) => nameIn(name, place));
+        const pushed = [...names, ...ofFunctions];
         await checkRoutes(live, stage, run, pushed, setUpFailure || obstacles.tasks);
       } finally {
         await run('cleanup', stage.cleanUp, false);
@@ -178,17 +162,10 @@ export async function runLive({
   }
   const outcome = merged(steps);
   const { aborted, reason } = stop.signal;
-  if (flags.json)
-    print(
-      printable(
-        JSON.stringify({
-          doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) },
-        }),
-      ),
-    );
-  else
-    for (const line of aborted ? [`stopped: ${textOf(reason)}`] : summaryLines(outcome, isLocal))
-      print(line);
+  report(
+    { doctor: { ...outcome, steps, ...(aborted && { stopped: textOf(reason) }) } },
+    aborted ? [`stopped: ${textOf(reason)}`] : summaryLines(outcome, isLocal),
+  );
   return aborted ? 2 : exitCodeOf(outcome);
 }
 
@@ -222,7 +199,7 @@ function checkProbeTopicName(topic: string, usersOwn: readonly string[]): void {
  */
 async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run): Promise<boolean> {
   const [queue] = runtime.config.delays.queues;
-  let unknown: CheckResult['notChecked'] = [];
+  let unknown: readonly Unchecked[] = [];
   const isReached = await run('services', async () => {
     // Postgres is checked later, in the step "database".
     const store = place.postgres ? undefined : await runtime.store();
@@ -246,9 +223,7 @@ async function reachServices({ place, scope, runtime, pubsub }: Live, run: Run):
       scope.without.database || !store
         ? `Pub/Sub ${tasks ? 'and Cloud Tasks answer' : 'answers'}`
         : `${tasks ? 'Pub/Sub, Firestore and Cloud Tasks' : 'Pub/Sub and Firestore'} answer`;
-    return outcome.findings?.length || unknown?.length
-      ? outcome
-      : { checked: [{ what: 'services', found }] };
+    return outcome.findings.length + unknown.length > 0 ? outcome : passed('services', found);
   });
   if (isReached && unknown.length > 0)
     throw new ToolkitError(
@@ -268,7 +243,7 @@ type Obstacles = { readonly [Kind in 'all' | 'queries' | 'delays' | 'tasks']: st
 /** Runs a step, or lists it with the reason why it is left out. */
 const runUnless =
   (run: Run) => (obstacle: string | false, name: string, work: Parameters<Run>[1]) =>
-    run(name, obstacle ? () => ({ notChecked: [{ what: name, why: obstacle }] }) : work);
+    run(name, obstacle ? () => skipped(name, obstacle) : work);
 
 async function check(
   given: Live,

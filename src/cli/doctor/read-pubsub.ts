@@ -5,6 +5,10 @@ import { shortName } from '../../shared/core/names.ts';
 import { type Asking, nameIn, told } from './ask.ts';
 import type { FoundSubscription, Subscription, Topic } from './facts.ts';
 
+/** The value is `undefined` if the resource does not exist. */
+const toldIfExists = <T>(place: Asking, read: () => Promise<T>) =>
+  told<T | undefined>(place, read, [[grpcCode.notFound, undefined]], 'pubsub.viewer');
+
 export async function readSubscription(
   pubsub: PubSub,
   name: string,
@@ -29,15 +33,7 @@ export async function readSubscription(
       ...(push && { push }),
     };
   };
-  return {
-    name,
-    found: await told<FoundSubscription | undefined>(
-      place,
-      read,
-      [[grpcCode.notFound, undefined]],
-      'pubsub.viewer',
-    ),
-  };
+  return { name, found: await toldIfExists(place, read) };
 }
 
 export type Need = Omit<Topic, 'subscriptions'>;
@@ -45,13 +41,5 @@ export type Need = Omit<Topic, 'subscriptions'>;
 export async function readTopic(pubsub: PubSub, need: Need, place: Asking): Promise<Topic> {
   const names = async () =>
     (await pubsub.topic(need.name).getSubscriptions())[0].map(({ name }) => shortName(name));
-  return {
-    ...need,
-    subscriptions: await told<readonly string[] | undefined>(
-      place,
-      names,
-      [[grpcCode.notFound, undefined]],
-      'pubsub.viewer',
-    ),
-  };
+  return { ...need, subscriptions: await toldIfExists(place, names) };
 }

@@ -15,7 +15,7 @@ import { printable } from '../../shared/core/printable.ts';
 import { system } from '../../shared/core/time.ts';
 import { UsageError } from '../command-line/failure.ts';
 import { readIndexFile } from '../command-line/index-file.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import { ownPackage } from '../command-line/package-folder.ts';
 import { whereIn } from '../command-line/place.ts';
 import { applyIndexFile } from './apply.ts';
@@ -27,8 +27,7 @@ const [unimplemented, unavailable, unauthenticated] = [12, 14, 16];
 /** Applies the toolkit's indexes, index exemptions and TTL policies, or prints them. */
 export async function migrateFirestore(
   { flags, dialog }: Invocation<'migrate'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, print }: Context,
 ): Promise<void> {
   for (const name of ['database-url', 'database-schema'] as const)
     if (flags[name] !== undefined)

@@ -3,19 +3,17 @@ import { postgresOf } from '../../runtime/open.ts';
 import { migrationScript } from '../../shared/backends/postgres/migrations/migration-sql.ts';
 import { latestVersion } from '../../shared/backends/postgres/migrations/migrations.ts';
 import { invalid } from '../../shared/core/errors.ts';
-import type { Environment } from '../../shared/core/options.ts';
 import { system } from '../../shared/core/time.ts';
 import { databaseFlagsOf } from '../command-line/database-flags.ts';
 import { UsageError } from '../command-line/failure.ts';
-import type { Invocation } from '../command-line/invocation.ts';
+import type { Context, Invocation } from '../command-line/invocation.ts';
 import { whereIn } from '../command-line/place.ts';
 import { commandLog } from '../command-line/with-runtime.ts';
 
 /** Brings the toolkit's schema to the version of this package, or prints the SQL that does. */
 export async function migratePostgres(
   { flags, dialog }: Invocation<'migrate'>,
-  environment: Environment,
-  print: (line: string) => void,
+  { environment, print }: Context,
 ): Promise<void> {
   if (flags.project !== undefined)
     throw new UsageError('--project needs --firestore; DATABASE_URL chooses a Postgres database');

@@ -47,6 +47,8 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
     measures.reduce((sum, measure) => sum + total(usage.counts, measure), 0) *
     load.perSecond *
     monthSeconds;
+  const documents = (name: string, measure: Measure, per100k: number) =>
+    itemOf(`Firestore ${name}`, monthly(measure), 'documents', per100k / 1e5);
   const underWay = usage.pushes.map(
     (perSecond) => (perSecond * Math.ceil(load.handlingMs / billedStepMs) * billedStepMs) / 1_000,
   );
@@ -65,21 +67,11 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
       'GiB',
       prices.pubsubPerTib / 1_024,
     ),
-    itemOf('Firestore reads', monthly('reads'), 'documents', prices.readsPer100k / 1e5),
-    itemOf('Firestore writes', monthly('writes'), 'documents', prices.writesPer100k / 1e5),
-    itemOf(
-      'Firestore refused writes',
-      monthly('refused'),
-      'documents',
-      prices.refusedWritesPer100k / 1e5,
-    ),
-    itemOf('Firestore deletes', monthly('deletes'), 'documents', prices.deletesPer100k / 1e5),
-    itemOf(
-      'Firestore TTL deletes',
-      monthly('ttlDeletes'),
-      'documents',
-      prices.deletesPer100k / 1e5,
-    ),
+    documents('reads', 'reads', prices.readsPer100k),
+    documents('writes', 'writes', prices.writesPer100k),
+    documents('refused writes', 'refused', prices.refusedWritesPer100k),
+    documents('deletes', 'deletes', prices.deletesPer100k),
+    documents('TTL deletes', 'ttlDeletes', prices.deletesPer100k),
     itemOf('Firestore storage', usage.storedGib, 'GiB', prices.storagePerGibMonth),
     ...(way.store === 'redis' || way.store === 'two-tier' ? [cacheOf(usage.cacheGib, prices)] : []),
     itemOf(

@@ -1,4 +1,4 @@
-import { type Operator, operatorOf } from '../../operator/operator.ts';
+import { operatorOf } from '../../operator/operator.ts';
 import { isSentAgain, warningOfHiding } from '../../operator/redrive/decide.ts';
 import type { RedriveCounts } from '../../operator/redrive/redrive.ts';
 import type { RedriveSelection } from '../../operator/redrive/scan.ts';
@@ -22,7 +22,7 @@ import { locationOf } from '../command-line/location.ts';
 import { withNamedConsumer } from '../command-line/named-consumer.ts';
 import { commandConfig } from '../command-line/with-runtime.ts';
 import { withStoredData } from '../command-line/with-stored-data.ts';
-import { isChosen, type RedriveCommand, redriveCommandOf } from './input.ts';
+import { isChosen, redriveCommandOf } from './input.ts';
 import { header, jsonOf, listHeader, listRowOf, rowOf } from './table.ts';
 
 type Print = (line: string) => void;
@@ -38,13 +38,10 @@ export async function runRedrive(
 ): Promise<number> {
   const command = redriveCommandOf(invocation);
   const { messageIds, limit, choice, as, topic, dryRun, json } = command;
-  const given = commandConfig('redrive', invocation, {
-    ...environment,
-    ...command.settings,
-  });
+  const given = commandConfig('redrive', invocation, { ...environment, ...command.settings });
   const config = await withNamedConsumer(given, { consumer: invocation.flags.consumer });
   const { CONSUMER: consumer, DEDUP_KEY } = config.settings;
-  const run = async (runtime: OpenRuntime) => {
+  return withStoredData(invocation, config, async (runtime) => {
     const topics = operatorOf(runtime).deadLetterTopics;
     const name = command.subscription ?? (await topics.defaultSubscription());
     const setup = await topics.checkReadable(name, invocation.flags.force);
@@ -96,7 +93,14 @@ export async function runRedrive(
         ];
       });
     orders = [];
-    const show = withHeader(print, json ? undefined : header);
+    const show = json ? print : withHeader(print, as ? header : listHeader);
+    const list = async (): Promise<RedriveCounts> => {
+      const deadLetters = await withStore(runtime, selection.deadLetters, deadLetterTopic);
+      const left = await topics.scan({ ...selection, deadLetters }, (info) =>
+        show((json ? jsonOf : listRowOf)(info, system.clock.nowMs())),
+      );
+      return { accepted: 0, kept: 0, left };
+    };
     const counts = as
       ? await topics.redrive({
           ...selection,
@@ -113,15 +117,7 @@ export async function runRedrive(
             show(json ? jsonOf(info, system.clock.nowMs(), outcome) : rowOf(info, outcome));
           },
         })
-      : await list(
-          topics,
-          command,
-          {
-            ...selection,
-            deadLetters: await withStore(runtime, selection.deadLetters, deadLetterTopic),
-          },
-          print,
-        );
+      : await list();
     const warning = setup && found < limit ? warningOfHiding(setup) : undefined;
     if (warning !== undefined) runtime.log.warn({}, warning);
     if (!json) for (const line of warningLines()) print(line);
@@ -135,8 +131,7 @@ export async function runRedrive(
       }),
     );
     return warning !== undefined && found === 0 ? 1 : 0;
-  };
-  return withStoredData(invocation, config, run);
+  });
 }
 
 /**
@@ -158,25 +153,11 @@ async function withStore(
   }
 }
 
-async function list(
-  topics: Operator['deadLetterTopics'],
-  { json }: RedriveCommand,
-  selection: RedriveSelection,
-  print: Print,
-): Promise<RedriveCounts> {
-  const show = withHeader(print, json ? undefined : listHeader);
-  const left = await topics.scan(selection, (info) => {
-    const nowMs = system.clock.nowMs();
-    show(json ? jsonOf(info, nowMs) : listRowOf(info, nowMs));
-  });
-  return { accepted: 0, kept: 0, left };
-}
-
 /** Prints the header before the first row, and not at all without rows. */
-function withHeader(print: Print, title: string | undefined): Print {
-  let isFirst = title !== undefined;
+function withHeader(print: Print, title: string): Print {
+  let isFirst = true;
   return (line) => {
-    if (isFirst) print(title ?? '');
+    if (isFirst) print(title);
     isFirst = false;
     print(line);
   };

@@ -1,12 +1,10 @@
 import { durationMsOf } from '../../operator/typed-time.ts';
-import { topicName } from '../../shared/core/names.ts';
 import type { Redrive } from '../../shared/dedup/redrive.ts';
 import type { DeadLetterInfo } from '../../shared/failures/redrive/parse.ts';
 import type { Reason } from '../../shared/failures/redrive/reasons.ts';
 import { UsageError } from '../command-line/failure.ts';
+import { checkSubscriptionFlag, checkTopicFlag, wholeNumber } from '../command-line/flag-values.ts';
 import type { Invocation } from '../command-line/invocation.ts';
-import { checkSubscriptionFlag } from '../command-line/subscription-flag.ts';
-import { wholeNumber } from '../command-line/whole-number.ts';
 
 export type RedriveCommand = {
   /** If `undefined`, the subscription of the project's dead-letter topic is used. */
@@ -51,8 +49,7 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
     throw new UsageError(
       '--database-url and --database-schema are for Postgres; omit --store firestore',
     );
-  if (topic !== undefined && !topicName.test(topic))
-    throw new UsageError(`--topic is "${topic}", which is not a valid topic name`);
+  checkTopicFlag('topic', topic);
   return {
     subscription,
     as,

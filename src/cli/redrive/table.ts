@@ -55,31 +55,19 @@ export function listRowOf(info: DeadLetterInfo, nowMs: number): string {
 
 /** A dead letter, and its outcome if there is one, as a line of JSON. */
 export function jsonOf(info: DeadLetterInfo, nowMs: number, outcome?: string): string {
-  const {
-    deadLetter,
-    reason,
-    source,
-    firstPublishedMs,
-    attempts = null,
-    key,
-    evidence,
-    detail,
-  } = info;
+  const { reason, source, firstPublishedMs, attempts = null, key, evidence, detail } = info;
   const known = evidence && {
     consumer: evidence.consumer,
     content: evidence.fingerprint,
     stored: evidence.stored,
   };
-  const ageMs = firstPublishedMs === undefined ? null : Math.max(nowMs - firstPublishedMs, 0);
-  const firstPublishedAt = instant(firstPublishedMs) ?? null;
-  const { messageId } = deadLetter;
   const fields = {
-    messageId,
+    messageId: info.deadLetter.messageId,
     reason,
     source,
     key,
-    firstPublishedAt,
-    ageMs,
+    firstPublishedAt: instant(firstPublishedMs) ?? null,
+    ageMs: firstPublishedMs === undefined ? null : Math.max(nowMs - firstPublishedMs, 0),
     attempts,
     ...(known ?? { detail }),
     outcome,
