@@ -1,7 +1,5 @@
 import type { PubSub } from '@google-cloud/pubsub';
-import type { WakeDelays } from '../runtime/background/wake-ups.ts';
-import type { RunningSubscription } from '../runtime/consume/subscription.ts';
-import { type RuntimeContext, withRegistryReadOnce } from '../runtime/context/context.ts';
+import { withRegistryReadOnce } from '../runtime/context/context.ts';
 import type { DelayCommands, RuntimeDelays } from '../runtime/delays/delays.ts';
 import type { ConsumerStream } from '../shared/backends/store/inspection.ts';
 import type { Message } from '../shared/core/message.ts';
@@ -80,7 +78,7 @@ import {
   subscriptionsToSeek,
 } from './restore/seek-to-backup.ts';
 import { type RetryGroupResult, retryGroup } from './retries/retry-group.ts';
-import { createRetryNow } from './retries/retry-now.ts';
+import { retryNow } from './retries/retry-now.ts';
 import type { BulkOutcome, RunOptions } from './streams/blocked-streams.ts';
 import type { FifoCommands } from './streams/commands.ts';
 import type { FifoCommandParts } from './streams/context.ts';
@@ -99,6 +97,7 @@ import { findTarget, type Target } from './subscriptions/find-target.ts';
 import { checkProject, pubsubNameOf } from './subscriptions/projects.ts';
 import type { ReplayCancellation, ReplayRequest } from './subscriptions/replay-commands.ts';
 import type { DryRun, SubscriptionChange } from './subscriptions/steps.ts';
+import type { WakingRuntime } from './subscriptions/wake-subscription.ts';
 
 /**
  * Everything that an operator can ask or order. The API, the CLI and the console use nothing else of
@@ -291,9 +290,8 @@ export interface Operator {
 }
 
 /** What an operator uses of a runtime. Only the commands that list or pull call `pubsub`. */
-export type OperatorParts = RuntimeContext & {
-  readonly delays: WakeDelays & Pick<RuntimeDelays<unknown>, 'services' | 'commands' | 'entries'>;
-  readonly subscriptions: ReadonlySet<RunningSubscription>;
+export type OperatorParts = WakingRuntime & {
+  readonly delays: Pick<RuntimeDelays<unknown>, 'commands' | 'entries'>;
   pubsub(): Promise<PubSub>;
 };
 
@@ -301,7 +299,6 @@ export type OperatorParts = RuntimeContext & {
 export function operatorOf(runtime: OperatorParts): Operator {
   const { delays, subscriptions: running, store } = runtime;
   const streams = streamCommandsOf(runtime, delays, running);
-  const retryNow = createRetryNow(runtime, delays, running);
   const letterCommands = deadLetterCommandsOf(runtime, running);
   const beginQueries = async () => (await store()).inspect.begin();
   return {
@@ -323,7 +320,7 @@ export function operatorOf(runtime: OperatorParts): Operator {
       refuseEmptyDatabase: () => refuseEmptyDatabase(runtime),
     },
     subscriptions: {
-      ...createSubscriptionCommands(runtime, delays, running),
+      ...createSubscriptionCommands(runtime),
       countHandledSince: (...call) => countHandledSince(runtime, ...call),
       checkProject: (name) => checkProject(runtime, running, name),
       pubsubNameOf: (registered) => pubsubNameOf(runtime, registered),
@@ -346,15 +343,8 @@ export function operatorOf(runtime: OperatorParts): Operator {
       },
     },
     retries: {
-      now: retryNow,
-      async group(of) {
-        const context = withRegistryReadOnce(runtime);
-        const commands = {
-          retryNow: createRetryNow(context, delays, running),
-          streams: streamCommandsOf(context, delays, running),
-        };
-        return retryGroup(commands, await sourcesOf(context), of);
-      },
+      now: (request) => retryNow(runtime, request),
+      group: (of) => retryGroup(withRegistryReadOnce(runtime), of),
     },
     deadLetters: {
       async *list(selection) {

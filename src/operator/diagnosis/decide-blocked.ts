@@ -1,6 +1,6 @@
 import { type Cause, type ShownFailure, withoutText } from '../../shared/core/diagnosis.ts';
 import type { Blocked } from '../../shared/fifo/cursor.ts';
-import { causeIdOf, groupByCause, mostExamples } from './cause-groups.ts';
+import { causeIdOf, type Grouped, groupByCause, mostExamples } from './cause-groups.ts';
 
 // How blocked streams are grouped, and which of them a command for many streams may change.
 
@@ -29,12 +29,7 @@ export type BlockedStream = Pick<Blocked, 'seq' | 'sinceMs'> & {
 };
 
 /** The streams of one consumer that are blocked by one cause. */
-export type BlockedGroup = {
-  readonly consumer: string;
-  readonly cause: BlockCause;
-  readonly count: number;
-  readonly oldestAtMs: number;
-  readonly latestAtMs: number;
+export type BlockedGroup = Omit<Grouped<BlockedStream>, 'members'> & {
   /** The first few streams. */
   readonly examples: readonly string[];
 };

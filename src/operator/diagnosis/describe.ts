@@ -171,22 +171,16 @@ const texts: Readonly<
         'No record shows any more whether it was handled or cancelled.',
       ];
     if (!isStream) return ['The message is done.', hasOutdatedLetter && outdatedLetterText];
+    const later = isPublisherUnseen && `${outOfSight}, so there may be later messages.`;
     if (deadLetters || hasUnhandled)
       return [
         `The stream waits for no message, but ${deadLetters ? `has ${lettersText(deadLetters)}` : 'has passed messages that were skipped or discarded'}.`,
-        isPublisherUnseen && `${outOfSight}, so there may be later messages.`,
+        later,
       ];
-    if (areLettersUnread)
-      return [
-        'The stream waits for no message.',
-        isPublisherUnseen && `${outOfSight}, so there may be later messages.`,
-      ];
+    if (areLettersUnread) return ['The stream waits for no message.', later];
     const ofOrigin = furtherOrigins ? 'from the stream’s first origin' : undefined;
     return isPublisherUnseen
-      ? [
-          `Every message that has arrived ${ofOrigin ? `${ofOrigin} ` : ''}is done.`,
-          `${outOfSight}, so there may be later messages.`,
-        ]
+      ? [`Every message that has arrived ${ofOrigin ? `${ofOrigin} ` : ''}is done.`, later]
       : [`Every message ${ofOrigin ?? 'of the stream'} is done.`];
   },
   skipped: () => [

@@ -5,6 +5,7 @@ import type {
   ParkedRow,
   StreamStart,
 } from '../../shared/backends/store/inspection.ts';
+import type { Problem } from '../../shared/core/diagnosis.ts';
 import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Stored } from '../../shared/core/ports.ts';
@@ -43,6 +44,13 @@ export const limitsOf = (sources: Reading['sources'], consumer: string): StreamF
   gapTimeoutMs: fifoOptions.gapTimeoutMs.default,
   startAt: 1,
   ...sources.limitsOf?.(consumer),
+});
+
+export const problemOfHead = ({ consumer, stream }: ConsumerStream, head: Head): Problem => ({
+  consumer,
+  stream,
+  ...(head.key !== undefined && { key: head.key }),
+  diagnosis: diagnose(head),
 });
 
 /**

@@ -1,9 +1,4 @@
-import type {
-  DelayRow,
-  EntryRow,
-  ParkedRow,
-  Queries,
-} from '../../shared/backends/store/inspection.ts';
+import type { EntryRow, ParkedRow, Queries } from '../../shared/backends/store/inspection.ts';
 import { checkedKey, type SequenceRef } from '../../shared/core/message.ts';
 import { dedupIdOf } from '../../shared/dedup/run.ts';
 import { isActive } from '../../shared/delay/decide.ts';
@@ -30,26 +25,10 @@ export const affordable = ({ reading, reads }: MessageSearch, cost: number, rese
   Math.max(Math.floor((reads - reading.summary().reads - reserve) / cost), 0);
 
 /** Everything that is stored under a message's key. */
-export interface MessageRows {
-  /** The key as it was typed, without surrounding white space, and as its delay id names it. */
-  readonly keys: readonly string[];
-  /** The cost of one consumer's dedup records. */
-  readonly recordReads: number;
-  readonly entries: readonly EntryRow[];
-  readonly delays: readonly DelayRow[];
-  readonly records: readonly FoundRecord[];
-  readonly letters: Awaited<ReturnType<Reading['letters']>>;
-  /** The sequence numbers that the key has. */
-  readonly places: readonly SequenceRef[];
-  readonly positions: Awaited<ReturnType<typeof positionsOf>>;
-  /** The consumers that were read, and those for which the reads did not suffice. */
-  readonly consumers: readonly string[];
-  readonly unchecked: readonly string[];
-  readonly hasMoreConsumers: boolean;
-}
+export type MessageRows = Awaited<ReturnType<typeof readMessageRows>>;
 
 /** @throws MALFORMED_MESSAGE for an invalid key; STORE_UNAVAILABLE */
-export async function readMessageRows(search: MessageSearch): Promise<MessageRows> {
+export async function readMessageRows(search: MessageSearch) {
   const { reading, key, stream, only, reads } = search;
   const { queries, sources } = reading;
   const asked = checkedKey(key, 'the key');
@@ -128,14 +107,18 @@ export async function readMessageRows(search: MessageSearch): Promise<MessageRow
     () => affordable(search, 4, 2 * headReads) > 0,
   );
   return {
+    /** The key as it was typed, without surrounding white space, and as its delay id names it. */
     keys,
+    /** The cost of one consumer's dedup records. */
     recordReads,
     entries,
     delays,
     records,
     letters,
+    /** The sequence numbers that the key has. */
     places: known,
     positions,
+    /** The consumers that were read, and those for which the reads did not suffice. */
     consumers,
     unchecked: all.rows.filter((consumer) => !consumers.includes(consumer)),
     hasMoreConsumers: all.isMore,

@@ -5,7 +5,7 @@ import type {
   ParkedRow,
 } from '../../shared/backends/store/inspection.ts';
 import type { Diagnosis } from '../../shared/core/diagnosis.ts';
-import type { Stored, Version } from '../../shared/core/ports.ts';
+import type { Stored } from '../../shared/core/ports.ts';
 import type { Cursor } from '../../shared/fifo/cursor.ts';
 import { streamLeaseRemainingMs } from '../../shared/fifo/decide.ts';
 import { diagnose, nextOf, passedBy, seesPublisher } from './decide.ts';
@@ -29,16 +29,7 @@ export type SequenceState = { readonly seq: number } & (
 );
 
 /** A consumer's position in a stream. */
-export type ConsumerPosition = Pick<
-  Cursor,
-  'last' | 'start' | 'epoch' | 'round' | 'attempts' | 'prevEpoch' | 'prevLast'
-> & {
-  readonly writtenAtMs: number;
-  /**
-   * The cursor's version. A console button posts it back, so that an outdated page changes nothing.
-   */
-  readonly version: Version;
-};
+export type ConsumerPosition = Readonly<ReturnType<typeof positionOf>>;
 
 export type StreamReport = ReadResult & {
   readonly consumer: string;
@@ -125,7 +116,8 @@ const numberingOf = (head: Head): CounterRow | undefined =>
     ? head.counter
     : undefined;
 
-export const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>): ConsumerPosition => {
+/** A console button posts the cursor's `version` back, so that an outdated page changes nothing. */
+export const positionOf = ({ record, writtenAtMs, version }: Stored<Cursor>) => {
   const { last, start, epoch, round, attempts, prevEpoch, prevLast } = record;
   return { last, start, epoch, round, attempts, prevEpoch, prevLast, writtenAtMs, version };
 };

@@ -47,20 +47,16 @@ export function obstaclesOf(
   existing: readonly string[],
 ): Obstacle[] {
   const own = registered.filter((one) => one.consumer === consumer);
-  const all = (kind: Obstacle['kind'], names: readonly string[]) =>
-    names.map((name) => ({ kind, subscription: shortName(name) }));
-  const names = (is: (one: (typeof own)[number]) => boolean) =>
-    own.filter(is).map(({ name }) => name);
+  const running = own.filter(({ status }) => status === 'up');
+  const unnamed = own.filter(({ status, topic }) => topic === '' && status !== 'down');
+  const obstacle = (kind: Obstacle['kind'], name: string) => ({
+    kind,
+    subscription: shortName(name),
+  });
   return [
-    ...all('subscription', existing),
-    ...all(
-      'worker',
-      names(({ status }) => status === 'up'),
-    ),
-    ...all(
-      'unknown',
-      names(({ status, topic }) => topic === '' && status !== 'down'),
-    ),
+    ...existing.map((name) => obstacle('subscription', name)),
+    ...running.map(({ name }) => obstacle('worker', name)),
+    ...unnamed.map(({ name }) => obstacle('unknown', name)),
   ];
 }
 

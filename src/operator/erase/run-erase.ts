@@ -1,11 +1,8 @@
 import type { PubSub } from '@google-cloud/pubsub';
-import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { textOf } from '../../shared/core/errors.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import { withTimeout } from '../../shared/core/time.ts';
-import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
+import { type WakingRuntime, wakeSubscription } from '../subscriptions/wake-subscription.ts';
 import type { EraseTarget } from './decide-selection.ts';
 import { type EraseParts, type Erasure, eraseMessages } from './erase.ts';
 import {
@@ -14,11 +11,7 @@ import {
   removeConsumer,
 } from './remove-consumer.ts';
 
-type Parts = RuntimeContext & {
-  readonly delays: WakeDelays;
-  readonly subscriptions: ReadonlySet<RunningSubscription>;
-  pubsub(): Promise<Pick<PubSub, 'topic'>>;
-};
+type Parts = WakingRuntime & { pubsub(): Promise<Pick<PubSub, 'topic'>> };
 
 type Preview = { readonly isPreview: boolean };
 

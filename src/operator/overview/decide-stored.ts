@@ -1,19 +1,7 @@
 import type { Count, StoredRetryRow } from '../../shared/backends/store/inspection.ts';
 
 /** The stored retries of one subscription, without the timers of streams and operators' copies. */
-export type StoredRetries = Count & {
-  readonly consumer: string;
-  /** Those that are so late that no dedup record counts them as retrying. */
-  readonly overdue: number;
-  /** The overdue ones that are not queued. */
-  readonly overdueAttempts: number;
-  /** The queued messages among those that were read. */
-  readonly queuedInSample: number;
-  /** The sample is cut, and has a message of an ordering key. */
-  readonly mayHaveMoreQueued: boolean;
-  /** The start of the longest wait among the retries that were read. */
-  readonly sinceMs: number | undefined;
-};
+export type StoredRetries = Readonly<ReturnType<typeof storedRetriesOf>>;
 
 type StoredCounts = {
   readonly consumer: string;
@@ -37,7 +25,7 @@ const awaitsFirstAttempt = ({ isQueued, waitsUntilMs }: StoredRetryRow): boolean
  * No index tells messages from timers, so their shares are taken from the sample. The result is
  * exact if the sample is complete, or if all records are of one kind.
  */
-export function storedRetriesOf(counts: StoredCounts): StoredRetries {
+export function storedRetriesOf(counts: StoredCounts) {
   const { consumer, all, late, lateByMs, sample } = counts;
   const scaled = (total: number, part: readonly unknown[], whole: readonly unknown[]) =>
     whole.length === 0 ? 0 : Math.round((total * part.length) / whole.length);
@@ -49,10 +37,15 @@ export function storedRetriesOf(counts: StoredCounts): StoredRetries {
     consumer,
     count: scaled(all.count, messages, sample),
     isMore: all.isMore,
+    /** Those that are so late that no dedup record counts them as retrying. */
     overdue: scaled(late, overdue, sample.filter(isLate)),
+    /** The overdue ones that are not queued. */
     overdueAttempts: scaled(late, overdueAttempts, sample.filter(isLate)),
+    /** The queued messages among those that were read. */
     queuedInSample: messages.filter(awaitsFirstAttempt).length,
+    /** The sample is cut, and has a message of an ordering key. */
     mayHaveMoreQueued: all.count > sample.length && messages.some(({ queue }) => queue !== ''),
+    /** The start of the longest wait among the retries that were read. */
     sinceMs: messages.length > 0 ? Math.min(...messages.map(waitSinceMs)) : undefined,
   };
 }

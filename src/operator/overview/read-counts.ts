@@ -1,9 +1,4 @@
-import type {
-  Count,
-  LimitedRows,
-  Queries,
-  RetryingRow,
-} from '../../shared/backends/store/inspection.ts';
+import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { RegisteredSubscription } from '../../shared/registry/registry.ts';
 import type { ReadResult, Sources } from '../diagnosis/sources.ts';
@@ -18,26 +13,13 @@ import {
   withUncounted,
 } from './decide.ts';
 import { badgeReads, budgetOf } from './decide-budget.ts';
-import { type StoredRetries, withStored } from './decide-stored.ts';
+import { withStored } from './decide-stored.ts';
 import type { Totals } from './overview.ts';
 import { readStoredRetries } from './read-stored.ts';
 
-/** The counts of messages, for `status`, the console, `stats()` and the gauges alike. */
-export interface CountReader {
-  /** The counts of the whole database. */
-  readonly totals: Totals;
-  /** The first retrying messages of all consumers, by their dedup records. */
-  readonly retrying: LimitedRows<RetryingRow>;
-  /** The stored retries of each subscription that has any. */
-  readonly stored: LimitedRows<StoredRetries>;
-  /** The totals for which `countsOf` takes a query. A total of zero costs nothing. */
-  readonly countedPerSubscription: readonly Count[];
-  /** The counts of one subscription, each up to `limit`. @throws STORE_UNAVAILABLE */
-  countsOf(subject: OverviewSubject, limit: number): Promise<Totals>;
-}
-
 /**
- * Reads the totals.
+ * The counts of messages, for `status`, the console, `stats()` and the gauges alike. Reads the
+ * totals.
  * @param queries must not have been used, because their summary shows which index is missing
  * @param reads the caller's budget; see `budgetOf`
  * @throws STORE_UNAVAILABLE
@@ -47,7 +29,7 @@ export async function readCounts(
   queries: Queries,
   subscriptions: readonly RegisteredSubscription[],
   reads: number,
-): Promise<CountReader> {
+) {
   const budget = budgetOf(reads);
   // This count comes first, because only the summary shows whether its index is missing.
   const dead = await queries.countDeadLetters({ state: 'dead' }, budget.limit);
@@ -101,6 +83,7 @@ export async function readCounts(
     return registered?.storesDeadLetters || isAny(count) ? count : undefined;
   }
 
+  /** The counts of one subscription, each up to `limit`. @throws STORE_UNAVAILABLE */
   async function countsOf(subject: OverviewSubject, limit: number): Promise<Totals> {
     const { consumer, registered } = subject;
     const topic = registered?.topic ?? '';
@@ -125,6 +108,7 @@ export async function readCounts(
 
   const allRecorded = list ? largerOf(recorded, countOf(list)) : recorded;
   return {
+    /** The counts of the whole database. */
     totals: {
       retrying: asFarAsRead(withUncounted(allRecorded, requested, sumOf(withoutRecord))),
       queued: asFarAsRead(sumOf(withStoredRetries.map(({ queued }) => queued))),
@@ -132,8 +116,11 @@ export async function readCounts(
       delayed,
       deadLetters,
     },
+    /** The first retrying messages of all consumers, by their dedup records. */
     retrying,
+    /** The stored retries of each subscription that has any. */
     stored,
+    /** The totals for which `countsOf` takes a query. A total of zero costs nothing. */
     countedPerSubscription: [
       retrying.isMore ? recorded : undefined,
       requested,

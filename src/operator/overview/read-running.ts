@@ -1,19 +1,12 @@
-import type { Count, LimitedRows, Queries } from '../../shared/backends/store/inspection.ts';
+import type { Queries } from '../../shared/backends/store/inspection.ts';
 import { dedupOptions } from '../../shared/dedup/options.ts';
 import { lengthOf } from './decide.ts';
 
-type Run = {
-  readonly consumer: string;
-  readonly firstSeenAtMs: number;
-};
-
-/** The first of the handlers that are running, and how to count them all. */
-export type Running = LimitedRows<Run> & {
-  count(limit: number, consumer?: string): Promise<Count>;
-};
-
-/** `undefined` without its index. */
-export async function readRunning(queries: Queries, listed: number): Promise<Running | undefined> {
+/**
+ * The first of the handlers that are running, and how to count them all.
+ * @returns `undefined` without its index
+ */
+export async function readRunning(queries: Queries, listed: number) {
   const { rows, isMore } = await queries.longRuns(listed);
   if (queries.summary().lacksIndex) return undefined;
   const live = rows
@@ -26,7 +19,7 @@ export async function readRunning(queries: Queries, listed: number): Promise<Run
   return {
     rows: live,
     isMore,
-    count: (limit, consumer) =>
+    count: (limit: number, consumer?: string) =>
       lengthOf(
         { rows: live.filter((run) => run.consumer === (consumer ?? run.consumer)), isMore },
         () =>

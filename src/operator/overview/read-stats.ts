@@ -1,4 +1,4 @@
-import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
+import type { Count } from '../../shared/backends/store/inspection.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import type { Sources } from '../diagnosis/sources.ts';
 import { hasCountableRecords, isAny, type OverviewSubject, shareOf } from './decide.ts';
@@ -17,15 +17,6 @@ const reads = Number.POSITIVE_INFINITY;
 const { limit, listed } = budgetOf(reads);
 
 const numberOf = (counted: Count | undefined): number => counted?.count ?? Number.NaN;
-
-async function* pagesOfSubjects(sources: Sources, queries: Queries, registry: Registry) {
-  let after: string | undefined;
-  do {
-    const page = await readSubjects(sources, queries, registry, mostSubjectsInPage, after);
-    yield page.subjects;
-    after = page.next;
-  } while (after !== undefined);
-}
 
 /**
  * The counts of every subscription as plain numbers, with their waits and the outbox.
@@ -73,8 +64,12 @@ export async function readStats(sources: Sources, registry: Registry): Promise<F
   }
 
   const rows: Awaited<ReturnType<typeof rowOf>>[] = [];
-  for await (const subjects of pagesOfSubjects(sources, queries, registry))
-    rows.push(...(await Promise.all(subjects.map(rowOf))));
+  let after: string | undefined;
+  do {
+    const page = await readSubjects(sources, queries, registry, mostSubjectsInPage, after);
+    rows.push(...(await Promise.all(page.subjects.map(rowOf))));
+    after = page.next;
+  } while (after !== undefined);
   const nowMs = Math.max(queries.nowMs(), otherQueries.nowMs());
   const ageOf = (atMs = nowMs) => Math.max(nowMs - atMs, 0);
 

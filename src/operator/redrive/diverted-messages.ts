@@ -24,20 +24,11 @@ import {
 } from './decide-diverted.ts';
 import { createStreamConsumers, type StreamConsumerParts } from './stream-consumers.ts';
 
-export interface DiversionCheck {
-  /** Why a redrive must not ack a diverted message, if so. It never rejects. */
-  objectionTo(info: DeadLetterInfo, topic: string): Promise<Objection | undefined>;
-  /** Call it for every pulled message, also for one that the redrive does not select. */
-  notePulled(message: Pick<Message, 'attributes'>): void;
-  /** What the operator must still do for the replayed streams, once the redrive has ended. */
-  remainingSteps(): readonly string[];
-}
-
 /** Checks that the consumer of a diverted message would run it. */
 export function createDiversionCheck(
   context: RuntimeContext,
   parts: StreamConsumerParts & { hasDatabase(): Promise<boolean> },
-): DiversionCheck {
+) {
   const consumers = createStreamConsumers(context, parts);
   const hasDatabase = lazy(parts.hasDatabase);
   const recoveries = new Map<string, Recovery>();
@@ -95,7 +86,8 @@ export function createDiversionCheck(
   };
 
   return {
-    async objectionTo(info, topic) {
+    /** Why a redrive must not ack a diverted message, if so. It never rejects. */
+    async objectionTo(info: DeadLetterInfo, topic: string): Promise<Objection | undefined> {
       const { sequenceRef: ref, reason, deadLetter } = info;
       const diverter = diverterOf(deadLetter.message);
       if (!ref || info.isSequenceConsumed || (!diverter && reason !== 'unknown')) return undefined;
@@ -112,10 +104,12 @@ export function createDiversionCheck(
       // Only a function in front of the consumer objects to a message that goes to another topic.
       return objection?.publishes && (await isForOtherTopic(info, target)) ? undefined : objection;
     },
-    notePulled(message) {
+    /** Call it for every pulled message, also for one that the redrive does not select. */
+    notePulled(message: Pick<Message, 'attributes'>): void {
       const ref = validSequenceRefOf(message);
       if (ref) pulled.set(ref.stream, (pulled.get(ref.stream) ?? new Set()).add(ref.sequence));
     },
+    /** What the operator must still do for the replayed streams, once the redrive has ended. */
     remainingSteps: () =>
       [...recoveries.values()].flatMap((one) =>
         remainingStepsOf(one, [...(pulled.get(publishedNameOf(one.stream)) ?? [])]),

@@ -92,15 +92,10 @@ async function readBlockedSamples(
 ): Promise<Problem[]> {
   const known = groups.flatMap(({ problems }) => problems);
   const samples: Problem[] = [];
-  for (const {
-    consumer,
-    examples: [stream],
-  } of groupBlocked(blocked).slice(0, mostGroups)) {
-    if (
-      stream === undefined ||
-      known.some((one) => one.consumer === consumer && one.stream === stream)
-    )
-      continue;
+  for (const { consumer, examples } of groupBlocked(blocked).slice(0, mostGroups)) {
+    const [stream] = examples;
+    const isKnown = known.some((one) => one.consumer === consumer && one.stream === stream);
+    if (stream === undefined || isKnown) continue;
     samples.push({ consumer, stream, diagnosis: await diagnoseStream(sources, consumer, stream) });
   }
   // A stream may have been resumed since it was listed.

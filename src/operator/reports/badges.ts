@@ -1,6 +1,6 @@
 import type { Count, Queries } from '../../shared/backends/store/inspection.ts';
-import { fifoOptions } from '../../shared/fifo/options.ts';
 import { graceMs, isHungRun } from '../diagnosis/decide.ts';
+import { limitsOf } from '../diagnosis/read-head.ts';
 import type { ReadResult, Sources } from '../diagnosis/sources.ts';
 import { countedInOneRead, lengthOf } from '../overview/decide.ts';
 import { badgeReads } from '../overview/decide-budget.ts';
@@ -52,13 +52,10 @@ export async function readBadges(sources: Sources): Promise<Badges> {
   };
 }
 
-async function countHung({ limitsOf }: Sources, queries: Queries): Promise<Badges['hung']> {
+async function countHung(sources: Sources, queries: Queries): Promise<Badges['hung']> {
   const runs = await queries.longRuns(mostListed);
   const rows = runs.rows.filter((run) =>
-    isHungRun(
-      run,
-      limitsOf?.(run.record.consumer).gapTimeoutMs ?? fifoOptions.gapTimeoutMs.default,
-    ),
+    isHungRun(run, limitsOf(sources, run.record.consumer).gapTimeoutMs),
   );
   const isMore = runs.isMore && rows.length > 0;
   const count = await lengthOf({ rows, isMore }, () => queries.countLongRuns(0, countedInOneRead));

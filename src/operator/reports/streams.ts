@@ -8,14 +8,13 @@ import type {
 import { continueScan } from '../../shared/core/continued-scan.ts';
 import type { Problem } from '../../shared/core/diagnosis.ts';
 import { unlessUnreadable } from '../../shared/core/errors.ts';
-import { diagnose } from '../diagnosis/decide.ts';
 import {
   type BlockedGroup,
   type BlockedStream,
   groupBlocked,
 } from '../diagnosis/decide-blocked.ts';
 import { blockedStreamsIn } from '../diagnosis/read-blocked.ts';
-import { readHead } from '../diagnosis/read-head.ts';
+import { problemOfHead, readHead } from '../diagnosis/read-head.ts';
 import { lowestParked } from '../diagnosis/read-parked.ts';
 import { beginReading, type Reading } from '../diagnosis/reading.ts';
 import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';
@@ -133,14 +132,7 @@ export async function streamProblemOf(
   { consumer, stream }: ConsumerStream,
 ): Promise<Problem | undefined> {
   const head = await readHead(reading, { consumer, stream }).catch(unlessUnreadable);
-  return (
-    head && {
-      consumer,
-      stream,
-      ...(head.key !== undefined && { key: head.key }),
-      diagnosis: diagnose(head),
-    }
-  );
+  return head && problemOfHead({ consumer, stream }, head);
 }
 
 const waitingInPage = 25;

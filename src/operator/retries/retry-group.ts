@@ -6,17 +6,13 @@ import { retryCauseOf } from '../diagnosis/decide-groups.ts';
 import { readProblems } from '../diagnosis/read-problems.ts';
 import { mostGroupedRetries } from '../diagnosis/read-retrying.ts';
 import { diagnoseStream } from '../diagnosis/read-stream.ts';
-import type { Sources } from '../diagnosis/sources.ts';
-import type { StreamCommands } from '../streams/runtime-commands.ts';
-import type { createRetryNow } from './retry-now.ts';
+import { sourcesOf } from '../diagnosis/runtime-sources.ts';
+import { streamCommandsOf } from '../streams/runtime-commands.ts';
+import type { WakingRuntime } from '../subscriptions/wake-subscription.ts';
+import { retryNow } from './retry-now.ts';
 
 const depth = { rows: mostGroupedRetries, reads: 100_000, tasks: 1 };
 const messagesAtOnce = 8;
-
-type RetryParts = {
-  readonly retryNow: ReturnType<typeof createRetryNow>;
-  readonly streams: StreamCommands;
-};
 
 export type RetryGroupResult = {
   readonly requested: number;
@@ -33,10 +29,11 @@ export type RetryGroupResult = {
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function retryGroup(
-  { retryNow, streams }: RetryParts,
-  sources: Sources,
+  runtime: WakingRuntime,
   { consumer, cause }: { readonly consumer: string; readonly cause: string },
 ): Promise<RetryGroupResult> {
+  const streams = streamCommandsOf(runtime, runtime.delays, runtime.subscriptions);
+  const sources = await sourcesOf(runtime);
   if (!/^[0-9a-f]{12}$/.test(cause))
     throw invalid(
       `the cause is ${quoted(cause.slice(0, 100))}; it must be the 12 hexadecimal digits that status prints`,
@@ -51,7 +48,7 @@ export async function retryGroup(
     const { action, attempts, sequence } = diagnosis;
     if (action !== 'retry') return false;
     if (stream === undefined)
-      return (await retryNow({ consumer, key, attempts })).outcome === 'requested';
+      return (await retryNow(runtime, { consumer, key, attempts })).outcome === 'requested';
     // The stream may have been blocked or diverted since it was listed.
     const now = await diagnoseStream(sources, consumer, stream);
     if (retryCauseOf(now)?.id !== cause || now.sequence !== sequence) return false;

@@ -1,13 +1,10 @@
-import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
 import { waitPartsOf } from '../../runtime/consume/retries.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { invalid } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { checkedKey } from '../../shared/core/message.ts';
 import { checkedOptions, is } from '../../shared/core/option-checks.ts';
 import type { RetryNowRequest, RetryNowResult } from '../../shared/failures/retries/decide-now.ts';
-import { wakeSubscription } from '../subscriptions/wake-subscription.ts';
+import { type WakingRuntime, wakeSubscription } from '../subscriptions/wake-subscription.ts';
 import { requestRetry } from './make-due.ts';
 
 const isName = (name: unknown) => typeof name === 'string' && name !== '';
@@ -26,43 +23,37 @@ const atNextPass =
 
 /**
  * "Retry now" for a message without a stream.
- * @returns a function that
  * @throws INVALID_SETTINGS, MALFORMED_MESSAGE, STORE_UNAVAILABLE
  */
-export function createRetryNow(
-  context: RuntimeContext,
-  delays: WakeDelays,
-  subscriptions: ReadonlySet<RunningSubscription>,
-): (request: RetryNowRequest) => Promise<RetryNowResult> {
-  const { log } = context;
-
-  return async (given) => {
-    const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>(
-      'retryNow',
-      given,
-      shape,
-      {
-        subscription:
-          'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
-      },
-    );
-    if (consumer === undefined || key === undefined)
-      throw invalid('retryNow needs consumer and key');
-    const own = [...subscriptions].find((one) => one.consumer === consumer);
-    const parts = {
-      ...(await waitPartsOf(context)),
-      records: await context.recordsOf(own && own.mode === 'inbox'),
-    };
-    const owner = await requestRetry(parts, {
-      consumer,
-      key: checkedKey(key, 'the key'),
-      attempts,
-    });
-    if ('outcome' in owner) return owner;
-    log.info({ ...owner, key }, 'retry requested by an operator');
-    const isWoken = await wakeSubscription(context, delays, subscriptions, owner).catch(
-      logFailure(log, 'warn', 'wake-up not created', owner),
-    );
-    return { outcome: 'requested', text: isWoken ? requested : atNextPass };
+export async function retryNow(
+  context: WakingRuntime,
+  given: RetryNowRequest,
+): Promise<RetryNowResult> {
+  const { delays, subscriptions, log } = context;
+  const { consumer, key, attempts } = checkedOptions<Partial<RetryNowRequest>>(
+    'retryNow',
+    given,
+    shape,
+    {
+      subscription:
+        'Did you mean consumer? It is the name of the subscription, unless subscribe was given a different consumer name.',
+    },
+  );
+  if (consumer === undefined || key === undefined) throw invalid('retryNow needs consumer and key');
+  const own = [...subscriptions].find((one) => one.consumer === consumer);
+  const parts = {
+    ...(await waitPartsOf(context)),
+    records: await context.recordsOf(own && own.mode === 'inbox'),
   };
+  const owner = await requestRetry(parts, {
+    consumer,
+    key: checkedKey(key, 'the key'),
+    attempts,
+  });
+  if ('outcome' in owner) return owner;
+  log.info({ ...owner, key }, 'retry requested by an operator');
+  const isWoken = await wakeSubscription(context, delays, subscriptions, owner).catch(
+    logFailure(log, 'warn', 'wake-up not created', owner),
+  );
+  return { outcome: 'requested', text: isWoken ? requested : atNextPass };
 }

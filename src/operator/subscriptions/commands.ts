@@ -1,7 +1,4 @@
-import type { WakeDelays } from '../../runtime/background/wake-ups.ts';
 import { takesProductionPaths } from '../../runtime/config/emulation.ts';
-import type { RunningSubscription } from '../../runtime/consume/subscription.ts';
-import type { RuntimeContext } from '../../runtime/context/context.ts';
 import { invalid, ToolkitError } from '../../shared/core/errors.ts';
 import { logFailure } from '../../shared/core/log-failure.ts';
 import { fullSubscriptionName } from '../../shared/core/message.ts';
@@ -22,7 +19,7 @@ import { pauseRefusalOf } from './decide-pause-refusal.ts';
 import { checkProject, pubsubNameOf } from './projects.ts';
 import { createReplayCommands } from './replay-commands.ts';
 import type { DryRun, SubscriptionChange } from './steps.ts';
-import { wakeSubscription } from './wake-subscription.ts';
+import { type WakingRuntime, wakeSubscription } from './wake-subscription.ts';
 
 export type PauseChange = SubscriptionChange & {
   /**
@@ -48,12 +45,8 @@ const postponedMs = 3_600_000;
 const streamsAtOnce = 50;
 
 /** The commands for a whole subscription, used by `connect`, the CLI and the console. */
-export function createSubscriptionCommands(
-  context: RuntimeContext,
-  delays: WakeDelays,
-  running: ReadonlySet<RunningSubscription>,
-) {
-  const { resources, system, log } = context;
+export function createSubscriptionCommands(context: WakingRuntime) {
+  const { delays, subscriptions: running, resources, system, log } = context;
   const { clock } = system;
 
   /**

@@ -8,6 +8,12 @@ import { shortName } from '../../shared/core/names.ts';
 import type { RetryOwner } from '../../shared/failures/dead-letters/store.ts';
 import { pubsubNameOf } from './projects.ts';
 
+/** A runtime with what `wakeSubscription` needs. `subscriptions` are those of this process. */
+export type WakingRuntime = RuntimeContext & {
+  readonly delays: WakeDelays;
+  readonly subscriptions: ReadonlySet<RunningSubscription>;
+};
+
 /**
  * Makes a subscription run its stored work. A pull watches the store. A push service has CPU only in
  * a request, so it is sent a wake-up, through its registered queues unless this process names any.
