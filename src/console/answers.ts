@@ -1,7 +1,7 @@
 import type { ReadResult } from '../operator/diagnosis/sources.ts';
 import { lazy } from '../shared/core/lazy.ts';
 import type { Clock } from '../shared/core/ports.ts';
-import type { PageReader, PageReports, Report } from './reads/page-reports.ts';
+import type { PageReader, Report } from './reads/page-reports.ts';
 
 /** How long a report is cached. Viewers who refresh a page at the same time share one read. */
 const cacheMs = 5_000;
@@ -16,20 +16,13 @@ type CacheEntry = { readonly untilMs: number; readonly answer: Promise<ReadResul
 /**
  * A short-lived cache of the database query results (reports) that pages show. All viewers share
  * it.
+ * @param areReadsFree disables the cache; set for an emulator, which bills no reads
  */
-export type Answers<Of extends Record<keyof Of, Report> = PageReports> = {
-  /** @param onAnswer called with each report; a report from the cache counts as zero reads */
-  reader(onAnswer: (answer: ReadResult) => void): PageReader<Of>;
-  /** Clears the cache. Called after an action. */
-  forget(): void;
-};
-
-/** @param areReadsFree disables the cache; set for an emulator, which bills no reads */
 export function createAnswers<Of extends Record<keyof Of, Report>>(
   openReports: () => Promise<ReadResult & { readonly reports: Of }>,
   clock: Pick<Clock, 'monotonicMs'>,
   areReadsFree: boolean,
-): Answers<Of> {
+) {
   const known = new Map<string, CacheEntry>();
   let afterActionUntilMs = Number.NEGATIVE_INFINITY;
 
@@ -60,7 +53,8 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
   }
 
   return {
-    reader(onAnswer) {
+    /** @param onAnswer called with each report; a report from the cache counts as zero reads */
+    reader(onAnswer: (answer: ReadResult) => void): PageReader<Of> {
       const opened = lazy(() => shared('', openReports, onAnswer));
       // A cache for this request, because the menu and the page may ask for the same report.
       const own = new Map<string, Promise<ReadResult>>();
@@ -71,7 +65,8 @@ export function createAnswers<Of extends Record<keyof Of, Report>>(
         return own.get(asked) as ReturnType<Of[typeof name]>;
       };
     },
-    forget() {
+    /** Clears the cache. Called after an action. */
+    forget(): void {
       known.clear();
       afterActionUntilMs = clock.monotonicMs() + afterActionMs;
     },

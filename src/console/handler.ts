@@ -2,9 +2,10 @@ import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http
 import type { Body } from '../operator/reports/body.ts';
 import { type BodyRefusal, readUpload } from '../shared/backends/transports/bodies.ts';
 import { failureOf, textOf } from '../shared/core/errors.ts';
+import { lazy } from '../shared/core/lazy.ts';
 import type { Log } from '../shared/core/ports.ts';
 import { acted, isAllowed, noted } from './acting.ts';
-import { type Answers, createAnswers } from './answers.ts';
+import { createAnswers } from './answers.ts';
 import { assets } from './assets.ts';
 import { type Caller, checkedCaller, mayAct, refusalOf } from './guard.ts';
 import { pageReply, type Reply } from './page.ts';
@@ -46,30 +47,16 @@ export function createHandler({
   redact = (body) => body,
 }: HandlerParts): RequestListener {
   const names = hosts.map((host) => host.toLowerCase());
-  let opened:
-    | Promise<{
-        readonly connection: Connection;
-        readonly answers: Answers;
-      }>
-    | undefined;
-  const connected = () => {
-    opened ??= open().then((connection) => {
-      const { system, place } = connection;
-      return {
-        connection,
-        answers: createAnswers(
-          () => openPageReports(connection),
-          system.clock,
-          place.kind === 'emulator',
-        ),
-      };
-    });
-    opened.catch(() => {
-      // Forget the failed connection, so that the next request tries again.
-      opened = undefined;
-    });
-    return opened;
-  };
+  const connected = lazy(async () => {
+    const connection = await open();
+    const { system, place } = connection;
+    const answers = createAnswers(
+      () => openPageReports(connection),
+      system.clock,
+      place.kind === 'emulator',
+    );
+    return { connection, answers };
+  });
 
   const callerOf = async (request: IncomingMessage): Promise<Caller> => {
     try {

@@ -13,17 +13,11 @@ import { streams } from './pages/streams.ts';
 import { takeOver } from './pages/take-over.ts';
 import type { Section } from './view/view.ts';
 
-const deadLetterBadge: NonNullable<Section['badge']> = ({ deadLetters: count }) => ({
-  count,
-  tone: 'bad',
-  what: 'stored',
-});
-
 /** Every page, in the order of the menu. */
 export const sections: readonly Section[] = [
   overview,
   failures,
-  { ...deadLetters, badge: deadLetterBadge },
+  deadLetters,
   streams,
   stream,
   takeOver,

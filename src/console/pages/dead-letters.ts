@@ -34,4 +34,5 @@ export const deadLetters: Section = {
     'letters.fetch': fetchLetters,
     'letters.try': redriveLetters(true),
   },
+  badge: ({ deadLetters: count }) => ({ count, tone: 'bad', what: 'stored' }),
 };

@@ -1,4 +1,6 @@
-import type { Bar, DiagnosedDelay } from '../../operator/reports/delayed.ts';
+import { sumOf } from '../../operator/overview/decide.ts';
+import type { DiagnosedDelay } from '../../operator/reports/delayed.ts';
+import type { Reports } from '../../operator/reports/reports.ts';
 import type { Recurrence } from '../../shared/core/ports.ts';
 import { isActive } from '../../shared/delay/decide.ts';
 import { isTaskId } from '../../shared/delay/tasks.ts';
@@ -119,13 +121,7 @@ const dueTimes = async (view: View): Promise<Html> =>
     : html`<div class="buttons">${form({ action: 'delayed.times', label: 'Chart by due time', fields: {} }, 'quiet')}</div>`;
 
 /** A bar chart of messages by due time. Each bar covers a longer period than the previous bar. */
-function timeLine({
-  bars,
-  nowMs,
-}: {
-  readonly bars: readonly Bar[];
-  readonly nowMs: number;
-}): Html {
+function timeLine({ bars, nowMs }: Awaited<ReturnType<Reports['dueTimes']>>): Html {
   const highest = Math.max(...bars.map((bar) => bar.count));
   const drawn = bars.map((bar, index) => {
     const percent = bar.count === 0 ? 0 : Math.max(Math.round((bar.count / highest) * 100), 3);
@@ -137,10 +133,7 @@ function timeLine({
           : 'later';
     return html`<li${index === 0 && bar.count > 0 && html` class="bad"`}><b>${bar.count > 0 && shortCount(bar)}</b><svg aria-hidden="true"><rect y="${100 - percent}%" width="100%" height="${percent}%"/></svg>${within}</li>`;
   });
-  const sum = {
-    count: bars.reduce((total, bar) => total + bar.count, 0),
-    isMore: bars.some(({ isMore }) => isMore),
-  };
+  const sum = sumOf(bars);
   return html`
 <div id="times" class="panel"><span class="hint">${count(sum)} delayed, by time until due</span>
 <ol class="columns" aria-label="${count(sum)} by due time">${drawn}</ol></div>`;

@@ -2,7 +2,7 @@ import type { FaultKind, FaultRule } from '../../emulator/core/faults.ts';
 import { durationMsOf } from '../../operator/typed-time.ts';
 import { malformed, textOf } from '../../shared/core/errors.ts';
 import { type Html, html } from '../view/html.ts';
-import { button, exactLengthOf, facts, grouped, table } from '../view/parts.ts';
+import { button, exactLengthOf, facts, grouped, inputRow, table } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 import { emulatorOf } from './emulator-time.ts';
 
@@ -49,14 +49,8 @@ ${facts([
     'Fault',
     html`<select name="kind" aria-label="Fault">${kinds.map((kind) => html`<option${kind === typed?.kind && html` selected`}>${kind}</option>`)}</select>`,
   ],
-  [
-    'Resource',
-    html`<input name="resource" aria-label="Resource" value="${typed?.resource}" placeholder="part of a name; empty: any">`,
-  ],
-  [
-    'RPC',
-    html`<input name="rpc" aria-label="RPC" value="${typed?.rpc}" placeholder="Publisher.Publish; empty: any">`,
-  ],
+  inputRow('Resource', 'resource', typed?.resource, 'part of a name; empty: any'),
+  inputRow('RPC', 'rpc', typed?.rpc, 'Publisher.Publish; empty: any'),
   [
     'Probability',
     html`<input name="percent" aria-label="Probability" type="number" min="0" max="100" value="${typed?.percent ?? 100}"> %`,

@@ -6,7 +6,7 @@ import { distance, form, instant, linkTo, named, pager, plural, table } from '..
 import type { Action, Page, Section, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
-import { readable } from './message-actions.ts';
+import { shownBody } from './message-actions.ts';
 
 const perPage = 50;
 const [mostKeys, outcomeReads] = [4, 60];
@@ -46,16 +46,11 @@ ${pager('emulator-messages', query, found.length < perPage ? undefined : found.a
 const isThere = ({ pubsub }: Emulator, subscription: string) =>
   pubsub.subscriptions().some(({ name }) => name === subscription);
 
-const eventNames = {
-  published: 'published',
-  delivered: 'delivered',
-  acked: 'acked',
-  nacked: 'nacked',
+/** The events that are not shown under their own names. */
+const eventNames: Partial<Record<HistoryEvent['kind'], string>> = {
   expired: 'ack deadline missed',
   dead: 'dead-lettered',
-  dropped: 'dropped',
-  fault: 'fault',
-} as const;
+};
 
 /** Renders a message's history in the emulator, and where the message is waiting. */
 async function life(view: View, messageId: string): Promise<Html> {
@@ -63,7 +58,7 @@ async function life(view: View, messageId: string): Promise<Html> {
   const events = pubsub.history(messageId);
   const steps = events.map(
     ({ kind, fault, atMs, resource }) =>
-      html`<li class="${kind}"><b>${fault ?? eventNames[kind]}</b> ${instant(atMs)} ${linkOf(resource, view)}</li>`,
+      html`<li class="${kind}"><b>${fault ?? eventNames[kind] ?? kind}</b> ${instant(atMs)} ${linkOf(resource, view)}</li>`,
   );
   const isHeld = view.showsPayloads && heldMessage(emulatorOf(view), messageId) !== undefined;
   return html`
@@ -129,9 +124,7 @@ const showMessage: Action = async (view, posted) => {
       text: 'Every subscription has acked it, so it is no longer stored.',
       about,
     };
-  const lines = Object.entries(held.attributes).map(([key, value]) => `${key}: ${value}\n`);
-  const text = html`<b>Body</b><pre>${readable(held.data)}</pre>${lines.length > 0 && html`<b>Attributes</b><pre>${lines}</pre>`}`;
-  return { kind: 'done', text, about };
+  return { kind: 'done', text: shownBody(held.data, held.attributes), about };
 };
 
 export const emulatorMessages: Section = {

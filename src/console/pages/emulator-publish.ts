@@ -2,7 +2,7 @@ import { dueNow, dueOfText } from '../../operator/typed-time.ts';
 import { errorCodeOf, malformed, textOf } from '../../shared/core/errors.ts';
 import { stamped } from '../../shared/core/publishing.ts';
 import { type Html, html } from '../view/html.ts';
-import { dueInput, facts, instant, linkTo } from '../view/parts.ts';
+import { dueInput, facts, inputRow, instant, linkTo } from '../view/parts.ts';
 import type { ActionResult, View } from '../view/view.ts';
 import { shortName } from './emulator-names.ts';
 import { emulatorOf } from './emulator-time.ts';
@@ -30,14 +30,8 @@ ${facts([
     'Attributes',
     html`<textarea name="attributes" aria-label="Attributes" rows="2" cols="60" placeholder="name=value, one per line">${typed?.attributes}</textarea>`,
   ],
-  [
-    'Ordering key',
-    html`<input name="orderingKey" aria-label="Ordering key" value="${typed?.orderingKey}">`,
-  ],
-  [
-    'Key',
-    html`<input name="key" aria-label="Key" value="${typed?.key}" placeholder="idempotency key">`,
-  ],
+  inputRow('Ordering key', 'orderingKey', typed?.orderingKey),
+  inputRow('Key', 'key', typed?.key, 'idempotency key'),
   ['Due', dueInput('due', 'Due', typed?.due)],
 ])}
 <button class="main">Publish</button>

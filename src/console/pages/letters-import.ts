@@ -1,6 +1,5 @@
 import { importWarning } from '../../operator/dead-letters/explanations.ts';
 import type { ImportResult, TopicCheck } from '../../operator/dead-letters/topics.ts';
-import { malformed } from '../../shared/core/errors.ts';
 import { forgetTopicChecks } from '../reads/dead-letter-topics.ts';
 import { confirmButton, isAsking, question } from '../view/confirm.ts';
 import { hiddenFields } from '../view/fields.ts';
@@ -9,7 +8,7 @@ import { grouped, named, plural } from '../view/parts.ts';
 import type { Action, View } from '../view/view.ts';
 import { createJobs } from './letters-jobs.ts';
 import { path } from './letters-parts.ts';
-import { decisionForm, previewLabel } from './letters-preview.ts';
+import { decisionForm, previewLabel, subscriptionIn } from './letters-preview.ts';
 
 /** This file imports dead letters from a Pub/Sub dead-letter topic into the database. */
 
@@ -62,8 +61,7 @@ const jobs = createJobs<ImportResult>();
 const waitMs = 3_000;
 
 export const importLetters: Action = async (view, form) => {
-  const subscription = form.get('subscription')?.trim() ?? '';
-  if (subscription === '') throw malformed('no subscription is selected');
+  const subscription = subscriptionIn(form);
   const run = await view.operator.deadLetterTopics.prepareImport(subscription, waitMs);
   if (isAsking(form))
     return question(form, {

@@ -115,23 +115,7 @@ function open(
   handled: Handled | undefined,
   nowMs: number,
 ): Html {
-  const {
-    id,
-    key,
-    state,
-    reason,
-    detail,
-    failure,
-    consumer,
-    stream,
-    seq,
-    attempts,
-    retries,
-    firstDeadAtMs,
-    deadAtMs,
-    imported,
-    topic = '',
-  } = letter;
+  const { id, state, reason, detail, failure, consumer, stream, firstDeadAtMs, deadAtMs } = letter;
   const evidence = evidenceOf(reason, detail);
   const cause = causeOf(letter);
   const hasDetails = view.showsPayloads && Boolean(failure?.message || failure?.stack);
@@ -143,16 +127,16 @@ ${cause && html`<div>${cause}</div>`}${errorAdvice(failure)}${state === 'dead' &
 </section>
 ${state === 'dead' && reason === 'conflict' && evidence && conflict(view, letter, evidence, handled)}
 <section class="panel">${facts([
-    ['Key', keyLink(key)],
+    ['Key', keyLink(letter.key)],
     ['Subscription', sourceOf(letter)],
     ['Consumer', consumer && named(consumer)],
-    ['Stream', stream && html`${streamLink(stream, consumer)}, sequence number ${seq}`],
-    ['Attempts', attempts],
-    ['Retries by operators', retries || undefined],
+    ['Stream', stream && html`${streamLink(stream, consumer)}, sequence number ${letter.seq}`],
+    ['Attempts', letter.attempts],
+    ['Retries by operators', letter.retries || undefined],
     ['Failed', html`${instant(deadAtMs)} <small>${distance(deadAtMs, nowMs)}</small>`],
     ['First failed', firstDeadAtMs === deadAtMs ? undefined : instant(firstDeadAtMs)],
     ['Detail', failure && !evidence ? detail : undefined],
-    ['Imported from', imported ? topicName(topic) : undefined],
+    ['Imported from', letter.imported ? topicName(letter.topic ?? '') : undefined],
     ['Dead letter id', named(id)],
   ])}</section>`;
 }

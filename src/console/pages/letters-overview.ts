@@ -121,24 +121,9 @@ ${groupButtons(view, all, splitButton(group.id))}</div>`;
 function card(
   view: View,
   group: DeadLetterGroup,
-  {
-    groups,
-    nowMs,
-    startedAtMs: untilMs,
-  }: Pick<DeadLetterGroups, 'groups' | 'nowMs' | 'startedAtMs'>,
+  { groups, nowMs, startedAtMs }: Pick<DeadLetterGroups, 'groups' | 'nowMs' | 'startedAtMs'>,
 ): Html {
-  const {
-    id,
-    cause,
-    count,
-    reason,
-    consumer,
-    subscription,
-    oldestAtMs,
-    latestAtMs,
-    latestOrderMs: untilOrderMs,
-    isImported,
-  } = group;
+  const { id, cause, count, reason, consumer, subscription, oldestAtMs, latestAtMs } = group;
   // If the group has only this cause, link to the whole group, whose list needs no search by cause.
   const isOnlyCause = !groups.some((other) => other.id === id && other !== group);
   const list = isOnlyCause ? { group: id } : { group: id, cause, after: group.firstPage };
@@ -149,8 +134,8 @@ function card(
 <h2>${sourceOf(group)} ${reasonBadge(reason)}</h2>
 ${cause === undefined && unsplit(group)}${causeOfGroup(group)}
 <div>${reasonSentence(reason)}</div>${errorAdvice(group.failure)}${orderWarning(group.outOfOrder)}
-<small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${isImported && ' · imported'} · ${linkTo(path, list, 'Show messages')}</small>
+<small>Latest ${distance(latestAtMs, nowMs)}${count.count > 1 && html`, oldest ${distance(oldestAtMs, nowMs)}`}${consumer !== subscription && consumer !== '' && html` · consumer ${named(consumer)}`}${group.isImported && ' · imported'} · ${linkTo(path, list, 'Show messages')}</small>
 </div>
-${groupButtons(view, { group, cause, untilMs, untilOrderMs })}
+${groupButtons(view, { group, cause, untilMs: startedAtMs, untilOrderMs: group.latestOrderMs })}
 </section>`;
 }

@@ -67,7 +67,7 @@ function withSearchLimit(
   };
 }
 
-function subscriptionIn(form: URLSearchParams): string {
+export function subscriptionIn(form: URLSearchParams): string {
   const subscription = form.get('subscription')?.trim() ?? '';
   if (subscription === '') throw malformed('no subscription is selected');
   return subscription;

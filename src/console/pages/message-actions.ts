@@ -35,6 +35,11 @@ export function readable(data: Uint8Array): string {
   }
 }
 
+export function shownBody(data: Uint8Array, attributes: Readonly<Record<string, string>>): Html {
+  const lines = Object.entries(attributes).map(([name, value]) => `${name}: ${value}\n`);
+  return html`<b>Body</b><pre>${readable(data)}</pre>${lines.length > 0 && html`<b>Attributes</b><pre>${lines}</pre>`}`;
+}
+
 const showBody: Action = async (view, form) => {
   const name = form.get('body') ?? '';
   const body = await view.readBody(name);
@@ -51,13 +56,9 @@ const showBody: Action = async (view, form) => {
       text: html`<b>Result</b><pre>${JSON.stringify(body.value, withBigints, 2)}</pre>`,
       about,
     };
-  const attributes = Object.entries(body.attributes ?? {});
   const key = body.attributes?.[attribute.key];
-  return {
-    kind: 'done',
-    text: html`${key && html`<p>Message ${named(key)}</p>`}<b>Body</b><pre>${readable(body.data)}</pre>${attributes.length > 0 && html`<b>Attributes</b><pre>${attributes.map(([name, value]) => `${name}: ${value}\n`)}</pre>`}`,
-    about,
-  };
+  const text = html`${key && html`<p>Message ${named(key)}</p>`}${shownBody(body.data, body.attributes ?? {})}`;
+  return { kind: 'done', text, about };
 };
 
 /**

@@ -3,7 +3,7 @@ import type { MessageReport } from '../../operator/diagnosis/read-message.ts';
 import type { MessageHistory } from '../../operator/diagnosis/read-message-history.ts';
 import type { StreamReport } from '../../operator/diagnosis/read-stream.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
-import { type Html, html } from '../view/html.ts';
+import { type Html, html, joined } from '../view/html.ts';
 import {
   instant,
   keyLink,
@@ -68,11 +68,8 @@ function notChecked(
   { key, unchecked, hasMoreConsumers }: MessageReport,
   stream: string | undefined,
 ): Html {
-  const links = unchecked.map(
-    (consumer, index) =>
-      html`${index > 0 && ', '}${linkTo('message', { key, stream, consumer }, consumer)}`,
-  );
-  return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${links}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
+  const links = unchecked.map((consumer) => linkTo('message', { key, stream, consumer }, consumer));
+  return html`${links.length > 0 && html`<p class="cut">Not checked, because there are too many consumers for one page: ${joined(links)}.</p>`}${hasMoreConsumers && html`<p class="cut">Some consumers that are not registered may be missing. <code>pubsub-toolkit message</code> checks more.</p>`}`;
 }
 
 const pausedNote = (subscription: string): Html =>
@@ -156,26 +153,15 @@ function stepOf({ what, atMs }: HistoryEvent, index: number, steps: readonly His
     beforeMs !== undefined &&
     atMs > beforeMs &&
     html` <small>+${lengthOf(atMs - beforeMs)}</small>`;
-  return html`<li class="${what}"><b>${stepNames[what]}</b> ${atMs === undefined ? 'time not recorded' : instant(atMs)}${since}</li>`;
+  return html`<li class="${what}"><b>${stepNames[what] ?? what}</b> ${atMs === undefined ? 'time not recorded' : instant(atMs)}${since}</li>`;
 }
 
-const stepNames: Readonly<Record<HistoryEvent['what'], string>> = {
+/** The steps that are not shown under their own names. */
+const stepNames: Partial<Record<HistoryEvent['what'], string>> = {
   written: 'added to outbox',
-  numbered: 'numbered',
-  published: 'published',
-  refused: 'refused',
-  delayed: 'delayed',
-  cancelled: 'cancelled',
-  released: 'released',
-  parked: 'parked',
   running: 'first run',
   failed: 'last failed',
-  done: 'done',
   dead: 'dead letter',
-  discarded: 'discarded',
-  redriven: 'redriven',
-  erased: 'erased',
-  closed: 'closed',
 };
 
 export const message: Section = {

@@ -177,57 +177,43 @@ ${cards}${others.length > 0 && problemTable(others, nowMs)}${isCut && html`<p cl
   };
 }
 
+/** A finding whose panel is a list; none if the list is empty. */
+function listFinding(about: Omit<Finding, 'amount' | 'panel'>, items: Html[], above?: Html) {
+  if (items.length === 0) return undefined;
+  return { ...about, amount: String(items.length), panel: html`${above}<ul>${items}</ul>` };
+}
+
 function stoppedServices(
   { subscriptions }: Registry,
   standing: Standing,
   nowMs: number,
 ): Finding | undefined {
   const down = subscriptions.filter((one) => needsWorker(standing, one));
-  if (down.length === 0) return undefined;
   const items = down.map((one) => {
     const pulls = pullsOf(standing, one);
     return html`<li>${named(one.name || one.consumer)}, last seen ${distance(one.lastSeenAtMs, nowMs)}${pulls?.isStopped && `: ${stoppedText(pulls)}`}</li>`;
   });
-  const panel = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
-<ul>${items}</ul>`;
-  return {
-    id: 'services',
-    title: 'Subscriptions without a service',
-    amount: String(down.length),
-    tone: 'bad',
-    panel,
-  };
+  const hint = html`<span class="hint">Their services have stopped or cannot reach the database, so their messages wait in Pub/Sub.</span>
+`;
+  return listFinding({ id: 'services', title: 'Subscriptions without a service' }, items, hint);
 }
 
 function pausedSubscriptions({ pauses }: Standing): Finding | undefined {
-  if (pauses.length === 0) return undefined;
   const items = pauses.map(
     ({ subscription, summary, advice }) =>
       html`<li>${named(subscription)}: ${prose(summary)}. <span class="hint">${prose(advice.join(' '))}</span></li>`,
   );
-  return {
-    id: 'pauses',
-    title: 'Paused subscriptions',
-    amount: String(pauses.length),
-    tone: pauses.some(({ level }) => level === 'error') ? 'bad' : 'wait',
-    panel: html`<ul>${items}</ul>`,
-  };
+  const tone = pauses.some(({ level }) => level === 'error') ? 'bad' : 'wait';
+  return listFinding({ id: 'pauses', title: 'Paused subscriptions', tone }, items);
 }
 
 function replayedSubscriptions(standing: Standing): Finding | undefined {
   const replays = standing.replays.filter(deservesWarning);
-  if (replays.length === 0) return undefined;
   const items = replays.map(
     ({ subscription, state, summary, advice }) =>
       html`<li>${named(subscription)}: ${prose(summary)}. <span class="hint">${prose(advice.join(' '))}</span>${state === 'running' && html`<br><code>pubsub-toolkit ${cancelReplayWords(subscription)}</code>`}</li>`,
   );
-  return {
-    id: 'replays',
-    title: 'Replays',
-    amount: String(replays.length),
-    tone: 'wait',
-    panel: html`<ul>${items}</ul>`,
-  };
+  return listFinding({ id: 'replays', title: 'Replays', tone: 'wait' }, items);
 }
 
 function retiredServices({ retired }: Standing, nowMs: number): Html | false {
@@ -244,19 +230,13 @@ function retiredServices({ retired }: Standing, nowMs: number): Html | false {
 }
 
 function unownedWork(work: readonly UnownedWork[]): Finding | undefined {
-  if (work.length === 0) return undefined;
   const items = work
     .map(describeUnowned)
     .map(
       ({ summary, advice, command }) =>
         html`<li>${summary} <span class="hint">${advice}</span>${command && html`<br><code>${command}</code>`}</li>`,
     );
-  return {
-    id: 'unowned',
-    title: 'Work without a subscription',
-    amount: String(work.length),
-    panel: html`<ul>${items}</ul>`,
-  };
+  return listFinding({ id: 'unowned', title: 'Work without a subscription' }, items);
 }
 
 function deadLetters(

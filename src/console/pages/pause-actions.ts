@@ -12,25 +12,18 @@ import type { Action, View } from '../view/view.ts';
 export const pauseButton = (view: View, subscription: string): Html | undefined =>
   button(view, { action: 'subscription.pause', label: 'Pause', fields: { subscription } }, 'quiet');
 
-export const resumeButton = (
+export function resumeButton(
   view: View,
   {
     subscription,
     sinceMs,
   }: { readonly subscription: string; readonly sinceMs?: number | undefined },
   kind = 'quiet',
-): Html | undefined =>
-  sinceMs === undefined
-    ? undefined
-    : button(
-        view,
-        {
-          action: 'subscription.resume',
-          label: 'Resume',
-          fields: { subscription, since: sinceMs },
-        },
-        kind,
-      );
+): Html | undefined {
+  if (sinceMs === undefined) return undefined;
+  const fields = { subscription, since: sinceMs };
+  return button(view, { action: 'subscription.resume', label: 'Resume', fields }, kind);
+}
 
 /** @throws MALFORMED_MESSAGE */
 async function registeredIn({ runtime }: View, form: URLSearchParams) {

@@ -8,20 +8,17 @@ import type { Action } from '../view/view.ts';
 const relayOnce: Action = async ({ runtime, environment }) => {
   const pass = await (await runtime.relayOnce(environment))();
   const { published, failed, dead } = pass;
+  const about = { after: pass };
+  if (published + failed + dead === 0) {
+    const text = 'Nothing was published: no message was due, or another relay is publishing them.';
+    return { kind: 'nothing', text, about };
+  }
   const sentences = [
     `Published ${plural(published, 'message')}.`,
     failed > 0 && `${plural(failed, 'request')} failed and will be retried.`,
     dead > 0 && `${plural(dead, 'message')} can never be published: the topic refused them.`,
   ];
-  const text =
-    published + failed + dead === 0
-      ? 'Nothing was published: no message was due, or another relay is publishing them.'
-      : sentences.filter(Boolean).join(' ');
-  return {
-    kind: published + failed + dead === 0 ? 'nothing' : 'done',
-    text,
-    about: { after: pass },
-  };
+  return { kind: 'done', text: sentences.filter(Boolean).join(' '), about };
 };
 
 export const relayActions = { 'relay.once': relayOnce };

@@ -5,7 +5,7 @@ import type { Diagnosis } from '../../shared/core/diagnosis.ts';
 import { shortName } from '../../shared/core/names.ts';
 import type { Registry } from '../../shared/registry/registry.ts';
 import { diagnosisOf, toneOf } from '../view/diagnosis.ts';
-import { type Html, html, link } from '../view/html.ts';
+import { type Html, html, joined, link } from '../view/html.ts';
 import {
   askedButton,
   count,
@@ -160,14 +160,12 @@ function squareOf(
 
 function position({ consumer, position: at, numbering, diagnosis, messages }: ListedStream): Html {
   const hasUnhandled = diagnosis.deadLetters || messages.some(({ cause }) => isEnd(cause));
-  const origins = diagnosis.furtherOrigins?.map(
-    (name, index) => html`${index > 0 && ', '}${streamLink(name, consumer)}`,
-  );
+  const origins = diagnosis.furtherOrigins?.map((name) => streamLink(name, consumer));
   return facts([
     [hasUnhandled ? 'Passed up to' : 'Done up to', at?.last],
     ['Assigned up to', numbering && numbering.next - 1],
     ['Topic', numbering?.topic && topicName(numbering.topic)],
-    ['Further origins', origins],
+    ['Further origins', origins && joined(origins)],
     ['Started at', at && at.start > 1 ? at.start : undefined],
     ['Replayed', at?.round ? plural(at.round, 'time') : undefined],
     ['Previous counter', at?.prevEpoch ? `done up to ${at.prevLast}` : undefined],

@@ -1,35 +1,14 @@
 import type { ReadResult } from '../../operator/diagnosis/sources.ts';
 import type { Operator } from '../../operator/operator.ts';
-import type { Overview } from '../../operator/overview/overview.ts';
-import type { BatchCounts } from '../../operator/reports/dead-letters.ts';
-import type { Reports } from '../../operator/reports/reports.ts';
 import type { OpenRuntime } from '../../runtime/open.ts';
 import { textOf } from '../../shared/core/errors.ts';
-import { type Registry, readRegistry } from '../../shared/registry/registry.ts';
+import { readRegistry } from '../../shared/registry/registry.ts';
 
 /**
  * The database queries that a page can run. They use a recent copy of the registry, the list of
  * services and subscriptions that have recorded themselves in the database.
  */
-export interface PageReports extends Reports {
-  /**
-   * The registered services and subscriptions, without further database reads. If they could not be
-   * read, the list is empty and `whyUnread` gives the reason.
-   */
-  registered(): Promise<
-    ReadResult & { readonly registry: Registry; readonly whyUnread: string | undefined }
-  >;
-  /** One page of the table of subscriptions. */
-  subscriptions(after?: string): Promise<Overview>;
-  /**
-   * The progress of a "Retry all" or "Discard all". `isOver` only changes the cache key, so that
-   * the final counts are not served from the cache.
-   */
-  batchProgress(
-    isOver: boolean,
-    ...call: Parameters<Reports['deadLetterBatch']>
-  ): Promise<BatchCounts>;
-}
+export type PageReports = Awaited<ReturnType<typeof openPageReports>>['reports'];
 
 /** Runs one of the queries of `PageReports`, by its name. */
 export type PageReader<Of extends Record<keyof Of, Report> = PageReports> = <Name extends keyof Of>(
@@ -57,7 +36,7 @@ export async function openPageReports({
 }: {
   readonly runtime: OpenRuntime;
   readonly operator: Operator;
-}): Promise<ReadResult & { readonly reports: PageReports }> {
+}) {
   let whyUnread: string | undefined;
   const registry = await runtime.registry(mostRegistrations).catch((error: unknown) => {
     whyUnread = textOf(error);
@@ -69,14 +48,24 @@ export async function openPageReports({
     lacksIndex: false,
   });
   const shared = await operator.reports(registry);
-  const reports: PageReports = {
+  const reports = {
     ...shared,
+    /**
+     * The registered services and subscriptions, without further database reads. If they could not
+     * be read, the list is empty and `whyUnread` gives the reason.
+     */
     registered: async () => ({ registry, whyUnread, ...costOf(0) }),
-    async subscriptions(after) {
+    /** One page of the table of subscriptions. */
+    async subscriptions(after?: string) {
       const overview = await shared.overview({ after, reads: tableReads });
       return { ...overview, reads: overview.reads - registry.reads };
     },
-    batchProgress: (_isOver, ...call) => shared.deadLetterBatch(...call),
+    /**
+     * The progress of a "Retry all" or "Discard all". `isOver` only changes the cache key, so that
+     * the final counts are not served from the cache.
+     */
+    batchProgress: (_isOver: boolean, ...call: Parameters<typeof shared.deadLetterBatch>) =>
+      shared.deadLetterBatch(...call),
   };
   return { reports, ...costOf(registry.reads) };
 }

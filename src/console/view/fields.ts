@@ -1,3 +1,4 @@
+import { attempted } from '../../shared/core/errors.ts';
 import { type Html, html } from './html.ts';
 
 /** The hidden fields of a form; an `undefined` value is left out. */
@@ -30,9 +31,6 @@ export const decodedFields = (form: URLSearchParams): URLSearchParams =>
   );
 
 function decoded(name: string, value: string): [string, string] {
-  try {
-    return [name.slice(0, -suffix.length), String(JSON.parse(value))];
-  } catch {
-    return [name, value];
-  }
+  const text = attempted(() => String(JSON.parse(value)));
+  return text === undefined ? [name, value] : [name.slice(0, -suffix.length), text];
 }

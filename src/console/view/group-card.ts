@@ -2,7 +2,7 @@ import { mostExamples, textCaveatOf } from '../../operator/diagnosis/cause-group
 import type { Subject } from '../../shared/core/diagnosis.ts';
 import type { Failure } from '../../shared/core/errors.ts';
 import { failureLine } from './failure.ts';
-import { type Html, html } from './html.ts';
+import { type Html, html, joined } from './html.ts';
 import { grouped, keyLink, named, streamLink } from './parts.ts';
 
 type Group = {
@@ -29,9 +29,8 @@ export function groupCard(
 ): Html {
   const examples = members
     .slice(0, mostExamples)
-    .map(
-      ({ stream, key = '' }, index) =>
-        html`${index > 0 && ', '}${stream === undefined ? keyLink(key) : streamLink(stream, consumer)}`,
+    .map(({ stream, key = '' }) =>
+      stream === undefined ? keyLink(key) : streamLink(stream, consumer),
     );
   return html`
 <section class="why ${tone} group" id="cause ${cause.id} ${consumer}">
@@ -39,7 +38,7 @@ ${size || html`<span class="size">${grouped(count)}</span>`}
 <div>
 <h2>${named(consumer)} <span class="badge ${tone}">${label}</span></h2>
 ${cause.failure && html`<div>${failureLine(cause.failure)}${textCaveatOf({ cause, count })}</div>`}${text}
-<small>${footer} · ${examples}${count > examples.length && ', …'}</small>
+<small>${footer} · ${joined(examples)}${count > examples.length && ', …'}</small>
 </div>
 <div class="buttons">${buttons}</div>
 </section>`;

@@ -65,6 +65,9 @@ export const plainText = (shown: Shown): string =>
 export const html = (strings: TemplateStringsArray, ...values: readonly Shown[]): Html =>
   Html.of(strings, values);
 
+export const joined = (items: readonly Shown[], separator: Shown = ', '): Html[] =>
+  items.map((item, index) => html`${index > 0 && separator}${item}`);
+
 /**
  * The URL of a page. The URL is relative, because a proxy may add any prefix. Query values that are
  * `undefined` or empty are omitted.

@@ -35,6 +35,12 @@ export const prose = (text: string): Html =>
 export const dueInput = (name: string, label: string, value: string | undefined): Html =>
   html`<input name="${name}" aria-label="${label}" value="${value}" placeholder="now, 2h, 30d or YYYY-MM-DD 09:30" size="32"> <small data-zone>UTC</small>`;
 
+/** A row of `facts` with a text field. */
+export function inputRow(label: string, name: string, value: Shown, example?: string) {
+  const input = html`<input name="${name}" aria-label="${label}" value="${value}"${example && html` placeholder="${example}"`}>`;
+  return [label, input] as const;
+}
+
 /** Units of time, the largest first. */
 const units = [
   ['d', 86_400_000],
@@ -239,13 +245,8 @@ export function countCell(
     : html`<a class="count ${tone}" href="${href}">${text}</a>`;
 }
 
-export const count = ({
-  count: counted,
-  isMore,
-}: {
-  readonly count: number;
-  readonly isMore: boolean;
-}): string => (isMore ? `more than ${grouped(counted)}` : grouped(counted));
+export const count = ({ count: counted, isMore }: Count): string =>
+  isMore ? `more than ${grouped(counted)}` : grouped(counted);
 
 export const grouped = (number: number): string => number.toLocaleString('en');
 
