@@ -76,7 +76,11 @@ export function createWakeUps(
     );
   });
 
-  /** @returns false if there is nothing to call */
+  /**
+   * A caller in another service needs a queue, and permission to read the subscription and to
+   * create tasks. Otherwise the work waits for the receiver's next tick or timer.
+   * @returns false if there is nothing to call
+   */
   const create = async (
     wakeUp: Omit<WakeUp, 'subscription'>,
     ...salt: (string | number)[]

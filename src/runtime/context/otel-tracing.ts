@@ -100,6 +100,7 @@ export function otelTracing(projectId: string, log: Log): Tracing {
       if (!tracer) return run();
       const [{ message, context }] = jobs;
       const subscription = name || message.subscription;
+      // By default, SDKs keep only 128 links of a span.
       const links = isBatched
         ? jobs.flatMap((job) => linkTo(job.message, aboutReceived(job.message)))
         : linkTo(message);

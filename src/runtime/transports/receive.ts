@@ -218,7 +218,10 @@ export async function receive<Transaction>(
   /** Nacks slow down an overloaded subscription, but may use only half of the delivery attempts. */
   const mustStore = (message: Message) => !isOfOther(message) && current.mustStore(message);
 
-  /** Parking and storing need no slot. */
+  /**
+   * Parking and storing need no slot. A receiver that has paused itself stores no push, because
+   * that would move the whole backlog into the database.
+   */
   const answerWithoutSlot = async (message: Message, signal: AbortSignal): Promise<HttpReply> => {
     // A rejected push would stall its stream for a back-off.
     const mayPark = current.handsOver(message);

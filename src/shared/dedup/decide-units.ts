@@ -6,6 +6,9 @@ import type { Claim, DedupRecord } from './decide.ts';
 // A transaction locks its key, so its claim only counts crashes. A busy worker therefore holds one
 // lease for all its new messages, and runs them in units, without claims. If that lease expires, every
 // earlier message may have caused the crash, and is claimed first (protocol 9.5).
+//
+// Firestore always uses a claim. A read in its place would cost less, but would not keep a
+// duplicate from running at the same time.
 
 /** A worker that runs units, and the end of its lease by the store's clock (**wire**). */
 export type WorkerLease = { readonly id: string; readonly untilMs: number };

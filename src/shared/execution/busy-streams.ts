@@ -4,7 +4,7 @@ import type { Semaphore } from './semaphore.ts';
 
 // A stream keeps its lease while it waits for a connection or a batch call, so no other worker can
 // run it. If the streams with a backlog outnumber what they share, the surplus streams therefore
-// take breaks without their leases (protocol 4.6).
+// take breaks without their leases.
 
 /** The connections of a pool, or the concurrent calls of a batch handler. */
 export interface SharedResource {

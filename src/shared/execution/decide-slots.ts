@@ -1,4 +1,4 @@
-// Who gets the next concurrency slot, with pull and push alike (protocol 4.6).
+// Who gets the next concurrency slot, with pull and push alike.
 
 /**
  * A queue of work that waits for a slot.

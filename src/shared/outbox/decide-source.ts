@@ -69,7 +69,10 @@ export const restoreNoticeMs = 32 * dayMs;
 
 export const stampMs = (stamp: number): number => Math.floor(stamp / 1_000);
 
-/** The origin of a stream that is older than its database's id. */
+/**
+ * The origin of a stream that is older than its database's id. Two databases that created its
+ * counter in the same millisecond share it, so a subscriber takes the second for a restore.
+ */
 export const originOfEpoch = (epoch: number): string => hash(`${epoch}`).slice(0, 12);
 
 /**

@@ -15,7 +15,8 @@ const never = Number.NEGATIVE_INFINITY;
 /**
  * Keeps the cost of a message from growing with the number of processes (protocol 3.13). Every
  * listening relay pays for every entry, so a relay that is woken needlessly stops listening. Relays
- * on standby take turns to sweep for entries that their writer has abandoned.
+ * on standby take turns to sweep for entries that their writer has abandoned. An alert, or a sweep
+ * that publishes something, makes them listen again.
  * @param parts `system` has the store's clock. `onHandover` is called when a relay that published
  * for other processes has stopped
  */

@@ -2,6 +2,10 @@ import { exponentialBackOff } from '../../core/back-off.ts';
 
 // Which process looks for due records, and when (protocol 8.10). No rule here affects safety: a
 // record runs only after its conditional claim.
+//
+// A duty covers a subscription's retries and stream timers, its retried dead letters, or the delay
+// ledger. Its owner watches the records, and the other processes check for overdue ones. A member
+// that cannot keep up calls for help, after which every process checks soon.
 
 /** The times of every standby: that of the relays, and that for due records. */
 export const standbyTimes = {

@@ -69,7 +69,10 @@ export function isRecordedAsHandled({ letter, message, content, run }: LaterRuns
   return isOfReplaced || isSameContent(run.record, content);
 }
 
-/** A replayed message of a compact stream may lack a dedup record, and show only in the cursor. */
+/**
+ * A replayed message of a compact stream may lack a dedup record. It is then known as handled only
+ * while it is among the cursor's `recent` messages.
+ */
 function isHandledInCompactReplay({ letter, cursor, round }: LaterRuns): boolean {
   if (!cursor?.replay || cursor.epoch !== letter.epoch || cursor.round <= round) return false;
   const { replay, unrecorded = 0, recent } = cursor;

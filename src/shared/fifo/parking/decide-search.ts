@@ -5,7 +5,7 @@ import type { StreamPosition } from '../store.ts';
 
 // A parked backlog brings an idle worker no delivery, and a sweep comes only once a minute. So a
 // worker that may be needed searches for streams that wait for another worker's slots or
-// connections (protocol 4.10). No rule here affects the order: a stream runs only after its claim.
+// connections. No rule here affects the order: a stream runs only after its claim.
 
 export const searchEveryMs = 3_000;
 /** The interval for a worker that runs a stream, and has room for more. */

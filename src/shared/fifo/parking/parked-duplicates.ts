@@ -23,7 +23,8 @@ export type DuplicateCheck = { readonly tookMs: number; nextInMs(): number };
 /**
  * A parked message may repeat the key of a finished message, and wait for longer than that key is
  * remembered. So sweeps extend such dedup records (protocol 4.10). The wait is divided into
- * periods, and the first sweep of each period runs the check, in whichever process.
+ * periods, and the first sweep of each period runs the check, in whichever process. A duplicate
+ * that is parked in the last eighth of the record's lifetime may come too late.
  */
 export function createDuplicateCheck(layer: FifoLayer) {
   const { store, clock, log, dedup, sweepAfterMs } = layer;

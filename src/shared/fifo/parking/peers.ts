@@ -36,7 +36,7 @@ export function createPeers(system: System, canPark: boolean, onFound: () => voi
 
   return {
     exist: (): boolean => messagesLeft > 0,
-    /** A unique id for a run or a cursor write, which this worker recognizes as its own. */
+    /** A unique id for a run or a cursor write, which this worker recognizes by its prefix. */
     newId(): string {
       const id = system.randomId();
       workerId ??= hash(id).slice(0, 8);

@@ -3,7 +3,10 @@ import { type Content, type DedupRecord, isSameContent, reopeningOf } from '../.
 import { decodeRecord } from '../../dedup/record.ts';
 import { effectiveWithinMs, type Replay, rereadMs } from '../directives/decide.ts';
 
-/** The seek begins this much earlier, because the publisher's database has its own clock. */
+/**
+ * The seek begins this much earlier, because the publisher's database has its own clock. Without
+ * deduplication, messages outside streams run again from the seek's time, and not from `fromMs`.
+ */
 export const seekMarginMs = 60_000;
 
 /** Covers the messages that were being published while the last worker learnt of a replay. */

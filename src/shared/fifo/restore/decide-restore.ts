@@ -218,7 +218,8 @@ export function restoreOfOrigin(cursor: Cursor, source: StreamSource): CursorSou
 
 /**
  * Whether only its dedup record can show that a message behind the cursor is a duplicate. A restore
- * can bring back a delayed message whose cancellation the cursor has passed.
+ * can bring back a delayed message whose cancellation the cursor has passed. A true duplicate whose
+ * record is lost then becomes a dead letter too.
  * @param ttlMs how long dedup records are kept; 0 if there are none
  */
 export function needsDedupRecord(

@@ -98,6 +98,7 @@ export async function meetNewEpoch(
 
 /**
  * Ends a stream's wait for messages of its old epoch, which a restore has erased (protocol 4.15).
+ * Messages that are parked behind a gap in that epoch become `oldEpoch` dead letters.
  * @returns the first message of the newer epoch; `later` if the old epoch still has a message to
  * run; `undefined` if no restore holds up the stream
  * @throws STORE_UNAVAILABLE
