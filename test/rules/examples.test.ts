@@ -10,6 +10,7 @@ const routeJourneys = 'test/journeys/ runs it with docs/routes.md';
 /** The examples that need no burst test in `test/examples/`, each with the reason. */
 const exempt: Readonly<Record<string, string>> = {
   'back-off.mjs': printed,
+  'backfill.mjs': printed,
   'bundle.sh': noMessages,
   'change-over/compose.yaml': noMessages,
   'change-over/firebase.sh': noMessages,
@@ -26,6 +27,7 @@ const exempt: Readonly<Record<string, string>> = {
   'python/service.py': routeJourneys,
   'python/verify.py': noMessages,
   'reminder.test.mjs': ownEmulator,
+  'schema-change.mjs': printed,
   'setting.ts': imported,
   'settled.test.mjs': ownEmulator,
   'sql-store.test.ts': noMessages,

@@ -21,6 +21,8 @@ export const sections: Readonly<Record<string, readonly string[]>> = {
     'docs/delays',
     'docs/schedules',
     'docs/retries-and-dead-letters',
+    'docs/backfills',
+    'docs/schema-changes',
   ],
   Development: ['docs/local-development', 'docs/testing'],
   Integrations: [
