@@ -1,5 +1,5 @@
 import { recorded } from '../../src/cli/plan/recorded.ts';
-import { type Counts, headings, type Measure, nameOf, total } from '../../src/cli/plan/ways.ts';
+import { type Counts, type Measure, nameOf, total } from '../../src/cli/plan/ways.ts';
 
 const figure = (counts: Counts, ...measures: readonly Measure[]): number =>
   Number(measures.reduce((sum, measure) => sum + total(counts, measure), 0).toFixed(1));
@@ -14,24 +14,9 @@ const ofSingle: readonly (readonly Measure[])[] = [
   ['publishes'],
   ['deliveries'],
 ];
-const ofCopy: readonly Measure[] = [
-  'reads',
-  'writes',
-  'deletes',
-  'refused',
-  'redisCalls',
-  'taskCalls',
-  'dispatches',
-];
 
 const changesAndReads = (counts?: Counts) =>
   counts ? `${figure(counts, 'writes', 'deletes')} (${figure(counts, 'reads')})` : '';
-const listed = (counts: Counts = {}) =>
-  ofCopy
-    .flatMap((measure) =>
-      figure(counts, measure) > 0 ? `${headings[measure]} ${figure(counts, measure)}` : [],
-    )
-    .join(', ');
 
 const rows = recorded
   .map(({ way, arrivals }) => ({ name: nameOf(way), ...way, ...arrivals }))
@@ -76,9 +61,4 @@ export const costTables: Readonly<Record<string, readonly (readonly string[])[]>
       name,
       ...[lone, single, oneByOne, together, early, parked].map(changesAndReads),
     ]),
-  'cost: duplicates': basic.map(({ name, redelivered, republished }) => [
-    name,
-    listed(redelivered),
-    listed(republished),
-  ]),
 };
