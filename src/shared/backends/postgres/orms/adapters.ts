@@ -49,6 +49,30 @@ export type PostgresJsTransaction = { unsafe(text: string, values: never): unkno
   | { release(): void }
 );
 
+/** What the adapters accept. */
+const rules = {
+  drizzle: is.having('the tx of db.transaction(async (tx) => …)', 'execute'),
+  drizzleSql: is.having("the sql of import { sql } from 'drizzle-orm'", 'param'),
+  kysely: is.having('the trx of db.transaction().execute(async (trx) => …)', 'withoutPlugins'),
+  prisma: is.having('the tx of prisma.$transaction(async (tx) => …)', '$queryRawUnsafe'),
+  knex: is.having('the trx of knex.transaction(async (trx) => …)', 'isCompleted', 'client'),
+  typeOrmRunner: is.having(
+    'the manager of dataSource.transaction(async (manager) => …), or a query runner after startTransaction()',
+    'isTransactionActive',
+    'connect',
+  ),
+  sequelize: is.having(
+    'the transaction of sequelize.transaction(async (transaction) => …)',
+    'afterCommit',
+    'sequelize',
+    'connection',
+  ),
+  postgresJs: is.either(
+    is.having('the inner sql of sql.begin(async (sql) => …)', 'unsafe', 'savepoint'),
+    is.having('that of sql.reserve() after BEGIN', 'unsafe', 'release'),
+  ),
+};
+
 /**
  * Calls through one adapter keep their order and share statements, so a transaction always gets the
  * same adapter.
@@ -105,18 +129,8 @@ function withoutParameters(error: unknown): unknown {
  * });
  */
 export function fromDrizzle(tx: DrizzleTransaction, sql: DrizzleSql): AdaptedTransaction {
-  checkValue(
-    'fromDrizzle',
-    'the first argument',
-    tx,
-    is.having('the tx of db.transaction(async (tx) => …)', 'execute'),
-  );
-  checkValue(
-    'fromDrizzle',
-    'the second argument',
-    sql,
-    is.having("the sql of import { sql } from 'drizzle-orm'", 'param'),
-  );
+  checkValue('fromDrizzle', 'the first argument', tx, rules.drizzle);
+  checkValue('fromDrizzle', 'the second argument', sql, rules.drizzleSql);
   return adapterOf(tx, async (text, given) => {
     const { strings, values } = templateOf(text, given);
     try {
@@ -138,12 +152,7 @@ export function fromDrizzle(tx: DrizzleTransaction, sql: DrizzleSql): AdaptedTra
  * });
  */
 export function fromKysely(trx: KyselyTransaction): AdaptedTransaction {
-  checkValue(
-    'fromKysely',
-    'the argument',
-    trx,
-    is.having('the trx of db.transaction().execute(async (trx) => …)', 'withoutPlugins'),
-  );
+  checkValue('fromKysely', 'the argument', trx, rules.kysely);
   return adapterOf(trx, (sql, parameters) => {
     const query = { kind: 'RawNode', sqlFragments: [sql], parameters: [] };
     // Plugins such as CamelCasePlugin would rename the columns of the result.
@@ -165,12 +174,7 @@ export function fromKysely(trx: KyselyTransaction): AdaptedTransaction {
  */
 export function fromPrisma(tx: PrismaTransaction): AdaptedTransaction {
   checkVersion('fromPrisma', prisma8Fault(tx));
-  checkValue(
-    'fromPrisma',
-    'the argument',
-    tx,
-    is.having('the tx of prisma.$transaction(async (tx) => …)', '$queryRawUnsafe'),
-  );
+  checkValue('fromPrisma', 'the argument', tx, rules.prisma);
   return adapterOf(tx, (text, values) => tx.$queryRawUnsafe(text, ...values));
 }
 
@@ -234,12 +238,7 @@ function adapterOnClient(
  */
 export function fromKnex(trx: KnexTransaction): AdaptedTransaction {
   const adapter = 'fromKnex';
-  checkValue(
-    adapter,
-    'the argument',
-    trx,
-    is.having('the trx of knex.transaction(async (trx) => …)', 'isCompleted', 'client'),
-  );
+  checkValue(adapter, 'the argument', trx, rules.knex);
   const { client } = Object(trx);
   checkDialect(adapter, client.dialect);
   return adapterOnClient(trx, {
@@ -263,11 +262,7 @@ export function fromKnex(trx: KnexTransaction): AdaptedTransaction {
 export function fromTypeOrm(manager: TypeOrmTransaction): AdaptedTransaction {
   const adapter = 'fromTypeOrm';
   const runner = Object(manager).queryRunner ?? manager;
-  const { must, accepts } = is.having(
-    'the manager of dataSource.transaction(async (manager) => …), or a query runner after startTransaction()',
-    'isTransactionActive',
-    'connect',
-  );
+  const { must, accepts } = rules.typeOrmRunner;
   checkValue(adapter, 'the argument', manager, { must, accepts: () => accepts(runner) });
   checkDialect(adapter, (runner.dataSource ?? runner.connection)?.options.type);
   return adapterOnClient(runner, {
@@ -299,17 +294,7 @@ export function fromSequelize(transaction: SequelizeTransaction): AdaptedTransac
   const { sequelize, connection } = Object(transaction);
   // Any version works whose transactions expose their connection.
   if (connection === undefined) checkVersion(adapter, sequelizeFault(sequelize));
-  checkValue(
-    adapter,
-    'the argument',
-    transaction,
-    is.having(
-      'the transaction of sequelize.transaction(async (transaction) => …)',
-      'afterCommit',
-      'sequelize',
-      'connection',
-    ),
-  );
+  checkValue(adapter, 'the argument', transaction, rules.sequelize);
   checkDialect(adapter, sequelize.getDialect());
   // A savepoint is not marked as finished when its transaction ends.
   const isOpen = (one: unknown): boolean =>
@@ -351,15 +336,7 @@ function untransformed(rows: RawRows): Record<string, unknown>[] {
  */
 export function fromPostgresJs(sql: PostgresJsTransaction): AdaptedTransaction {
   const adapter = 'fromPostgresJs';
-  checkValue(
-    adapter,
-    'the argument',
-    sql,
-    is.either(
-      is.having('the inner sql of sql.begin(async (sql) => …)', 'unsafe', 'savepoint'),
-      is.having('that of sql.reserve() after BEGIN', 'unsafe', 'release'),
-    ),
-  );
+  checkValue(adapter, 'the argument', sql, rules.postgresJs);
   return adapterOf(sql, async (text, values) => {
     const args = [...values];
     try {
