@@ -1,25 +1,12 @@
 import { hash, keyHashOf } from '../../core/message.ts';
 import type { DelayRecord } from '../../delay/ledger.ts';
-import type { DelayQueries } from '../store/inspection.ts';
+import { type DelayQueries, delayFields } from '../store/inspection.ts';
 import { delayRowOf, histogramOf, listedDelayOf, readableDelayRowOf } from '../store/rows.ts';
 import { inStateByDueTime } from './delays.ts';
 import { type Reader, rowsOf } from './inspect-reader.ts';
 
-const fields = [
-  'v',
-  'id',
-  'key',
-  'state',
-  'dueAt',
-  'target',
-  'seqRef',
-  'messageId',
-  'generation',
-  'recurrence',
-  'queue',
-  'failure',
-  'erasedKey',
-];
+/** A time is stored as a timestamp, without `Ms` in its name. */
+const fields = ['v', ...delayFields.map((name) => name.replace(/Ms$/, '')), 'failure', 'erasedKey'];
 
 const waitingStates: readonly DelayRecord['state'][] = ['pending', 'releasing'];
 
@@ -32,11 +19,9 @@ export function delayQueries(reader: Reader): DelayQueries {
   const ofTopic = (topics: readonly string[]) => allWaiting.where('target', 'in', topics);
   return {
     pendingDelays(limit, { after, dueByMs } = {}) {
-      const due = waiting.map((all) =>
-        (dueByMs === undefined ? all : all.where('dueAt', '<=', new Date(dueByMs))).select(
-          ...fields,
-        ),
-      );
+      const due = waiting
+        .map((all) => (dueByMs === undefined ? all : all.where('dueAt', '<=', new Date(dueByMs))))
+        .map((all) => all.select(...fields));
       return page(due, ['dueAt'], limit, after, readableDelayRowOf);
     },
     delaysInState(state, limit, after) {

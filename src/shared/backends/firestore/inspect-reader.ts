@@ -15,7 +15,7 @@ import type { Count, OfConsumer, ReadSummary, RowPage } from '../store/inspectio
 import { countUpTo, cursorPrefixOf, type Listed } from '../store/rows.ts';
 import { storeError, withStoreErrors } from './errors.ts';
 import type { FirestoreParts } from './parts.ts';
-import { runQuery } from './queries.ts';
+import { type QueryResult, runQuery } from './queries.ts';
 import { idField, storedOf } from './records.ts';
 import { unchangedSince, versionOf } from './versions.ts';
 
@@ -64,13 +64,9 @@ export function createReader({ db, clock, collection }: FirestoreParts) {
     return found;
   }
 
+  const documentCount = ({ docs }: QueryResult) => docs.length;
   const list = async (query: Query): Promise<QueryDocumentSnapshot[]> =>
-    (
-      await run(
-        () => runQuery(query),
-        ({ docs }) => docs.length,
-      )
-    )?.docs ?? [];
+    (await run(() => runQuery(query), documentCount))?.docs ?? [];
 
   const first = async <R, Row>(query: Query, limit: number, rowOf: RowOf<R, Row>) =>
     rowsOf(await list(query.limit(limit)), rowOf);

@@ -249,19 +249,21 @@ export interface OutboxQueries {
   countPendingEntries(limit: number): Promise<Waiting | undefined>;
 }
 
-type DelayFields =
-  | 'id'
-  | 'key'
-  | 'state'
-  | 'dueAtMs'
-  | 'target'
-  | 'seqRef'
-  | 'messageId'
-  | 'generation'
-  | 'recurrence'
-  | 'queue';
+/** What a row shows of a delayed message's record, which also holds the message's attributes. */
+export const delayFields = [
+  'id',
+  'key',
+  'state',
+  'dueAtMs',
+  'target',
+  'seqRef',
+  'messageId',
+  'generation',
+  'recurrence',
+  'queue',
+] as const;
 /** A form sends `version` back, so that an action changes only what its page showed. */
-export type DelayRow = Pick<DelayRecord, DelayFields> &
+export type DelayRow = Pick<DelayRecord, (typeof delayFields)[number]> &
   Written &
   HasBody & { readonly version: Version; readonly failure?: Failure; readonly isErased?: true };
 

@@ -8,16 +8,17 @@ import { readHistogram } from '../../delay/status.ts';
 import { type Cursor, cursorKeyOf } from '../../fifo/cursor.ts';
 import type { Parked } from '../../fifo/store.ts';
 import type { Counter, Entry } from '../../outbox/decide.ts';
-import type {
-  BlockedRow,
-  Count,
-  DelayRow,
-  EntryRow,
-  LimitedRows,
-  ParkedRow,
-  ProgressRow,
-  RowPage,
-  Written,
+import {
+  type BlockedRow,
+  type Count,
+  type DelayRow,
+  delayFields,
+  type EntryRow,
+  type LimitedRows,
+  type ParkedRow,
+  type ProgressRow,
+  type RowPage,
+  type Written,
 } from './inspection.ts';
 
 // Converts records to the rows of `Queries`, for all databases.
@@ -28,6 +29,9 @@ export type Listed<R> = Stored<R> & Written & { readonly id: string };
 export type StoredEntry = Omit<Entry, 'nextAttemptAtMs'> & { readonly nextAttemptAtMs?: number };
 
 type MessageTable = 'parked' | 'outbox' | 'delays';
+
+export const picked = <R, Name extends keyof R>(record: R, names: readonly Name[]) =>
+  Object.fromEntries(names.map((name) => [name, record[name]])) as Pick<R, Name>;
 
 const storedIn = (table: MessageTable, { id, createdAtMs, writtenAtMs }: Listed<unknown>) => ({
   createdAtMs,
@@ -101,24 +105,13 @@ export function entryRowOf(found: Listed<StoredEntry>): EntryRow {
   return { ...entry, ...pending, ...storedIn('outbox', found) };
 }
 
-/** Names its fields, because the record also holds the message's attributes. */
 export function delayRowOf(found: Listed<DelayRecord>): DelayRow {
-  const { id, key, state, dueAtMs, target, seqRef, messageId, generation, recurrence, queue } =
-    found.record;
+  const { state, key, erasedKey } = found.record;
   return {
-    id,
-    key,
-    state,
-    dueAtMs,
-    target,
-    seqRef,
-    messageId,
-    generation,
-    recurrence,
-    queue,
+    ...picked(found.record, delayFields),
     version: found.version,
     ...releaseFailureIn(found.record),
-    ...(state === 'cancelled' && found.record.erasedKey === key && { isErased: true }),
+    ...(state === 'cancelled' && erasedKey === key && { isErased: true }),
     ...storedIn('delays', found),
   };
 }

@@ -14,7 +14,7 @@ import type {
   RunningRow,
   StoredRetryRow,
 } from './inspection.ts';
-import type { Listed } from './rows.ts';
+import { type Listed, picked } from './rows.ts';
 
 // Converts dedup records to `RecordQueries` rows, for all databases.
 
@@ -57,21 +57,12 @@ export function keyOfStoredRetry(record: RetryRecord): string | undefined {
   } as Message);
 }
 
-export function storedRetryRowOf({ record, createdAtMs }: Listed<RetryRecord>): StoredRetryRow {
-  const { consumer, subscription, dueAtMs, waitsUntilMs, failures, queue, isQueued } = record;
-  const key = keyOfStoredRetry(record);
-  return {
-    consumer,
-    subscription,
-    dueAtMs,
-    waitsUntilMs,
-    failures,
-    queue,
-    isQueued,
-    createdAtMs,
-    key,
-  };
-}
+export const storedRetryRowOf = ({ record, createdAtMs }: Listed<RetryRecord>): StoredRetryRow => ({
+  ...picked(record, ['consumer', 'subscription']),
+  ...picked(record, ['dueAtMs', 'waitsUntilMs', 'failures', 'queue', 'isQueued']),
+  createdAtMs,
+  key: keyOfStoredRetry(record),
+});
 
 export function runningRowOf(stored: Listed<DedupRecord>): RunningRow | undefined {
   const { record, version, writtenAtMs, nowMs } = runOfNote(stored) ?? stored;

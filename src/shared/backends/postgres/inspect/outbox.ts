@@ -6,6 +6,9 @@ import { entriesIn } from '../streams.ts';
 import type { Tables } from '../tables.ts';
 import { type Reader, readable } from './reader.ts';
 
+const isDueBy = (atMs: number) => sql`t.state = 'pending' AND t.due_at <= ${instant(atMs)}`;
+const isRejected = raw("t.state = 'dead' AND t.body IS NOT NULL");
+
 export function outboxQueries(
   { run, first, page, count, waiting }: Reader,
   tables: Tables,
@@ -13,29 +16,15 @@ export function outboxQueries(
   const { outbox } = tables;
   const byPlace = { stream: 'text', epoch: 'bigint', seq: 'bigint' } as const;
   return {
-    dueEntries(dueByMs, limit, after) {
-      const due = sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)}`;
-      return page(outbox, due, { due_at: 'time' }, limit, after, entryRowOf);
-    },
+    dueEntries: (dueByMs, limit, after) =>
+      page(outbox, isDueBy(dueByMs), { due_at: 'time' }, limit, after, entryRowOf),
     countDueEntries: (dueByMs, limit) =>
-      count(
-        outbox,
-        sql`t.state = 'pending' AND t.due_at <= ${instant(dueByMs)} ORDER BY t.due_at`,
-        limit,
-      ),
+      count(outbox, sql`${isDueBy(dueByMs)} ORDER BY t.due_at`, limit),
     countPendingEntries(limit) {
       const pending = raw("t.state = 'pending' AND t.due_at IS NOT NULL ORDER BY t.due_at");
       return waiting(outbox, raw('t.created_at'), pending, limit);
     },
-    deadEntries: (limit, after) =>
-      page(
-        outbox,
-        raw("t.state = 'dead' AND t.body IS NOT NULL"),
-        byPlace,
-        limit,
-        after,
-        entryRowOf,
-      ),
+    deadEntries: (limit, after) => page(outbox, isRejected, byPlace, limit, after, entryRowOf),
     async entryAt({ stream, epoch, seq }) {
       const found = outbox.found(
         (await run(entriesIn(tables, { stream, epoch, from: seq, to: seq }, 1, false)))[0],

@@ -52,37 +52,25 @@ export function recordQueries(
     countRetrying: async (limit, of) => count(dedup, await retrying(of?.consumer), limit),
     countStoredRetries(owner, limit, dueByMs) {
       const isDue = dueByMs === undefined ? always : sql`t.due_at <= ${instant(dueByMs)}`;
-      return count(
-        retries,
-        sql`t.owner = ${ownerIdOf(owner)} AND ${isDue} ORDER BY t.due_at`,
-        limit,
-      );
+      const rest = sql`t.owner = ${ownerIdOf(owner)} AND ${isDue} ORDER BY t.due_at`;
+      return count(retries, rest, limit);
     },
-    storedRetries: (limit, after) =>
-      first(
-        retries,
-        sql`t.owner > ${after ? ownerIdOf(after) : ''} ORDER BY t.owner, t.due_at`,
-        limit,
-        storedRetryRowOf,
-      ),
+    storedRetries(limit, after) {
+      const rest = sql`t.owner > ${after ? ownerIdOf(after) : ''} ORDER BY t.owner, t.due_at`;
+      return first(retries, rest, limit, storedRetryRowOf);
+    },
     async longRuns(limit) {
       const rest = sql`${isLongRun(dedup, await fetchNowMs())} ORDER BY t.renewed_at`;
       return some(dedup, rest, limit, runningRowOf);
     },
     async countLongRuns(afterMs, limit, of) {
       const isLong = isLongRun(dedup, await fetchNowMs());
-      return count(
-        dedup,
-        sql`${isLong} AND t.renewed_at > ${instant(afterMs)} AND ${ownedBy(of)} ORDER BY t.renewed_at`,
-        limit,
-      );
+      const rest = sql`${isLong} AND t.renewed_at > ${instant(afterMs)} AND ${ownedBy(of)} ORDER BY t.renewed_at`;
+      return count(dedup, rest, limit);
     },
-    duplicates: (afterMs, limit) =>
-      some(
-        duplicates,
-        sql`t.hour_at > ${instant(afterMs)} ORDER BY t.hour_at DESC`,
-        limit,
-        ({ record }) => record,
-      ),
+    duplicates(afterMs, limit) {
+      const rest = sql`t.hour_at > ${instant(afterMs)} ORDER BY t.hour_at DESC`;
+      return some(duplicates, rest, limit, ({ record }) => record);
+    },
   };
 }

@@ -3,7 +3,7 @@ import { isReadable } from '../../../core/records.ts';
 import { streamIdOf } from '../../../core/stream-id.ts';
 import { cursorKeyOf } from '../../../fifo/cursor.ts';
 import { type Parked, parkedId } from '../../../fifo/store.ts';
-import type { ConsumerStream, StreamQueries } from '../../store/inspection.ts';
+import type { ConsumerStream, OfConsumer, StreamQueries } from '../../store/inspection.ts';
 import {
   blockedRowOf,
   counterPageOf,
@@ -23,6 +23,7 @@ import { ownedBy, type Reader, readable } from './reader.ts';
 const cursorIdOf = ({ consumer, stream }: ConsumerStream): string => cursorKeyOf(consumer, stream);
 const byDueTime = (consumer: string) =>
   sql`t.consumer = ${storedName(consumer)} AND t.due_at IS NOT NULL ORDER BY t.due_at`;
+const isBlocked = (of?: OfConsumer) => sql`t.blocked_at IS NOT NULL AND ${ownedBy(of)}`;
 const byPlace = raw('ORDER BY t.stream, t.epoch, t.seq');
 
 /** The records whose ids begin with `begin`, in order. */
@@ -43,6 +44,8 @@ export function streamQueries(
   const { streams, cursors } = tables;
   // A sweep postpones a message by its column alone.
   const parked = withDueTime(tables.parked, millis('t.due_at'));
+  const parkedRows = (where: Sql, limit: number) =>
+    first(parked, sql`${where} ${byPlace}`, limit, postponedRowOf);
   return {
     async counters(prefix, limit, after) {
       const begin = prefix === '' ? '' : streamIdOf(prefix);
@@ -115,27 +118,16 @@ export function streamQueries(
       });
     },
     blocked: (limit, after, of) =>
-      page(
-        cursors,
-        sql`t.blocked_at IS NOT NULL AND ${ownedBy(of)}`,
-        { blocked_at: 'time' },
-        limit,
-        after,
-        blockedRowOf,
-      ),
+      page(cursors, isBlocked(of), { blocked_at: 'time' }, limit, after, blockedRowOf),
     parkedFrom: ({ consumer, stream, epoch, seq }, limit) =>
-      first(
-        parked,
-        sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq}) ${byPlace}`,
+      parkedRows(
+        sql`${inStream(consumer, stream)} AND (t.epoch, t.seq) >= (${epoch}, ${seq})`,
         limit,
-        postponedRowOf,
       ),
     parkedByStream: ({ consumer, stream }, limit) =>
-      first(
-        parked,
-        sql`t.consumer = ${storedName(consumer)} AND t.stream > ${storedName(stream)} ${byPlace}`,
+      parkedRows(
+        sql`t.consumer = ${storedName(consumer)} AND t.stream > ${storedName(stream)}`,
         limit,
-        postponedRowOf,
       ),
     async parkedByDueTime(afterConsumer, limit) {
       const rows = await run(sql`SELECT consumer, stream FROM ${parked.name}
@@ -149,10 +141,8 @@ export function streamQueries(
       count(parked, of ? byDueTime(of.consumer) : raw('true ORDER BY t.id'), limit),
     firstParkedAtMs: async (consumer) =>
       (await first(parked, byDueTime(consumer), 1, parkedRowOf))[0]?.parkedAtMs,
-    countBlocked(limit, of) {
-      const rest = sql`t.blocked_at IS NOT NULL AND ${ownedBy(of)} ORDER BY t.blocked_at`;
-      return waiting(cursors, raw('t.blocked_at'), rest, limit);
-    },
+    countBlocked: (limit, of) =>
+      waiting(cursors, raw('t.blocked_at'), sql`${isBlocked(of)} ORDER BY t.blocked_at`, limit),
     countParked: ({ consumer, stream }, limit) =>
       count(parked, sql`${inStream(consumer, stream)} ${byPlace}`, limit),
   };
