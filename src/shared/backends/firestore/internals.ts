@@ -26,6 +26,7 @@ type ClientPool = {
   readonly activeClients?: ReadonlyMap<object, unknown>;
   readonly failedClients?: Set<object>;
 };
+type PrivateMembers = { readonly _settings?: Settings; readonly _clientPool?: ClientPool };
 const patchedPools = new WeakSet<ClientPool>();
 
 /**
@@ -42,10 +43,7 @@ const patchedPools = new WeakSet<ClientPool>();
  */
 export function withWorkarounds(db: Firestore): Firestore {
   checkParts('a store', { db }, { db: 'firestore' });
-  const {
-    _settings: settings,
-    _clientPool: pool,
-  }: { _settings?: Settings; _clientPool?: ClientPool } = db as object;
+  const { _settings: settings, _clientPool: pool }: PrivateMembers = db as object;
   const run = pool?.run;
   if (!pool || !run || patchedPools.has(pool)) return db;
   patchedPools.add(pool);
@@ -84,10 +82,7 @@ export function beforeRequests(db: Firestore, check: () => Promise<void>): void 
 
 /** The endpoint and credentials of a client, for the admin API, which the client does not offer. */
 export function connectionOf(db: Firestore) {
-  const {
-    _settings: settings,
-    _clientPool: pool,
-  }: { _settings?: Settings; _clientPool?: ClientPool } = db as object;
+  const { _settings: settings, _clientPool: pool }: PrivateMembers = db as object;
   if (!settings) throw new Error('the Firestore client does not reveal its endpoint');
   const { servicePath, apiEndpoint, universeDomain = 'googleapis.com', port = 443 } = settings;
   const isEmulator = settings.ssl === false;

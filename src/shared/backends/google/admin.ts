@@ -81,13 +81,10 @@ export function cloudAdmin({
   const [iam, projects] = [service('iam', emulators.pubsub), service('cloudresourcemanager')];
   const scheduler = service('cloudscheduler');
 
-  const granted = async (ask: Rest, resource: string, permissions: readonly string[]) =>
-    (
-      await ask<{ permissions?: string[] }>({
-        path: `${resource}:testIamPermissions`,
-        body: { permissions },
-      })
-    ).permissions ?? [];
+  async function granted(ask: Rest, resource: string, permissions: readonly string[]) {
+    const call = { path: `${resource}:testIamPermissions`, body: { permissions } };
+    return (await ask<{ permissions?: string[] }>(call)).permissions ?? [];
+  }
 
   return {
     firestore,
@@ -101,13 +98,10 @@ export function cloudAdmin({
       return granted(iam, `projects/${project}/serviceAccounts/${email}`, permissions);
     },
     /** Google Cloud only. */
-    projectBindings: async () =>
-      (
-        await projects<{ bindings?: Binding[] }>({
-          path: `projects/${projectId}:getIamPolicy`,
-          body: {},
-        })
-      ).bindings ?? [],
+    async projectBindings() {
+      const call = { path: `projects/${projectId}:getIamPolicy`, body: {} };
+      return (await projects<{ bindings?: Binding[] }>(call)).bindings ?? [];
+    },
     task: (task: string) => tasks<TaskState>({ path: task }),
     /** @param task in the JSON form of the REST API */
     createTask: (queue: string, task: object) => tasks({ path: `${queue}/tasks`, body: { task } }),

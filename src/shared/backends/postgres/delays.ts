@@ -41,15 +41,11 @@ const behind = (after: LedgerPageCursor | undefined): Sql =>
   after ? sql`(t.due_at, t.id) > (${instant(after.dueAtMs)}, ${storedName(after.key)})` : always;
 
 /** The concatenation keeps the planner from the indexes of waiting entries. */
-const waitingWithKey = async ({ delays }: Tables, key: string, run: RunStatement) =>
-  (
-    await delays.select(
-      sql`t.key_hash = ${keyHashOf(key)} AND t.state || '' IN ('pending', 'releasing') LIMIT 100`,
-      { run, withBody: false },
-    )
-  )
-    .map(({ record }) => record)
-    .filter((record) => record.key === key);
+async function waitingWithKey({ delays }: Tables, key: string, run: RunStatement) {
+  const rest = sql`t.key_hash = ${keyHashOf(key)} AND t.state || '' IN ('pending', 'releasing') LIMIT 100`;
+  const found = await delays.select(rest, { run, withBody: false });
+  return found.map(({ record }) => record).filter((record) => record.key === key);
+}
 
 /** The ledger in the table `delays`. */
 export function postgresDelayLedger(server: Server, tables: Tables): DelayLedger {
@@ -132,14 +128,8 @@ export function postgresWaitingEntries(server: Server, { delays }: Tables): Wait
       };
       const followUpMs = () => (window === everything ? undefined : windowing.scanInMs());
       const report = (text: string) => onNext(JSON.parse(text));
-      return changes.watch(
-        delays.tableName,
-        readWindow,
-        report,
-        onError,
-        { notifyGapMs, followUpMs },
-        mayLag,
-      );
+      const rules = { notifyGapMs, followUpMs };
+      return changes.watch(delays.tableName, readWindow, report, onError, rules, mayLag);
     },
   };
 }

@@ -63,21 +63,13 @@ export function settingsOf(given: PostgresOptions | undefined) {
   const options = checkedOptions('postgres', given, shape, {
     create: 'It is an option of connect',
   });
-  const {
-    schema = defaultSchema,
-    connections = 5,
-    listen = true,
-    pollMs = 1_000,
-    isolation,
-    idleTransactionTimeoutMs,
-  } = options;
   return {
-    schema,
-    connections,
-    listen,
+    schema: options.schema ?? defaultSchema,
+    connections: options.connections ?? 5,
+    listen: options.listen ?? true,
     prepare: options.prepare ?? true,
-    pollMs,
-    isolation,
-    idleTransactionTimeoutMs,
+    pollMs: options.pollMs ?? 1_000,
+    isolation: options.isolation,
+    idleTransactionTimeoutMs: options.idleTransactionTimeoutMs,
   };
 }

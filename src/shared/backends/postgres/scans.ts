@@ -11,10 +11,8 @@ export function postgresScans(server: Server, tables: Tables): RecordScans {
     ...listedRecords(server, table, false),
     async replace(id: string, record: R, expected: string, keepMs: number | 'forever') {
       const write = { id, record, expected, keepMs };
-      return (
-        (await run(table.update([write], newVersion(), isUnchanged(table, id, expected)))).length >
-        0
-      );
+      const rows = await run(table.update([write], newVersion(), isUnchanged(table, id, expected)));
+      return rows.length > 0;
     },
   });
   const payloads = listedRecords(server, tables.payloads, false);
@@ -35,12 +33,8 @@ export function postgresScans(server: Server, tables: Tables): RecordScans {
           sql`SELECT encode(substring(t.body FOR position(decode('0a', 'hex') IN t.body)), 'base64') AS line
             FROM ${tables.payloads.name} t WHERE ${hasId([id])}`,
         );
-        return (
-          row &&
-          Buffer.from(row.line ?? '', 'base64')
-            .toString()
-            .slice(0, -1)
-        );
+        const line = row && Buffer.from(row.line ?? '', 'base64').toString();
+        return line?.slice(0, -1);
       },
       async remove(id, version) {
         if (version !== undefined) return payloads.remove(id, version);

@@ -55,21 +55,17 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
   /** The counters that this process has written last, in transactions that may have rolled back. */
   const written = new BoundedCache<string, CounterState>(rememberedCounters);
 
-  const lock = gathering(
-    async (
-      inside,
-      looks: readonly { readonly stream: string; readonly ids: readonly string[] }[],
-    ) => {
-      const counters = await streams.lock(
-        inside.run,
-        looks.map(({ stream }) => streamIdOf(stream)),
-      );
-      // A second statement, whose snapshot has what the last holder of a lock has committed.
-      const ids = looks.flatMap((look) => look.ids);
-      const found = ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [];
-      return { counters, entries: new Map(found.map((one) => [one.id, one.record as Entry])) };
-    },
-  );
+  type Look = { readonly stream: string; readonly ids: readonly string[] };
+  const lock = gathering(async (inside, looks: readonly Look[]) => {
+    const counters = await streams.lock(
+      inside.run,
+      looks.map(({ stream }) => streamIdOf(stream)),
+    );
+    // A second statement, whose snapshot has what the last holder of a lock has committed.
+    const ids = looks.flatMap((look) => look.ids);
+    const found = ids.length > 0 ? await outbox.select(hasId(ids), { run: inside.run }) : [];
+    return { counters, entries: new Map(found.map((one) => [one.id, one.record as Entry])) };
+  });
 
   /**
    * The row locks exclude other transactions. This excludes another call in the same transaction,
@@ -170,11 +166,9 @@ export function postgresStreamsWithin(server: Server, tables: Tables): StreamsWi
     guessCounter: (stream) => written.get(streamIdOf(stream)) ?? { absentAtMs: clock.nowMs() },
 
     async tryAppendWithin(transaction, stream, numbering) {
-      const [inside, id, version] = [
-        transactionScopeOf(transaction),
-        streamIdOf(stream),
-        newVersion(),
-      ];
+      const inside = transactionScopeOf(transaction);
+      const id = streamIdOf(stream);
+      const version = newVersion();
       const rows = await inside.write((isOpen) => trying(id, numbering, version, isOpen));
       const row = rows.find(({ result }) => result !== 'entry');
       // Protection: messages that were numbered from a wrong guess are numbered again.

@@ -10,7 +10,7 @@ import {
 } from '../../outbox/store.ts';
 import type { StoredEntry } from '../store/rows.ts';
 import { postgresAppend } from './append.ts';
-import type { Queryable } from './connection/driver.ts';
+import type { Queryable, Row } from './connection/driver.ts';
 import { nameIn, storedName } from './decide.ts';
 import { dueAtCommit } from './due.ts';
 import { isUnlocked, postgresMarkPublished } from './mark-published.ts';
@@ -59,6 +59,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
   const { run, clock } = server;
   const { streams, outbox } = tables;
   const pages = sharePendingReads(server, tables);
+  const foundIn = (rows: readonly Row[]) => rows.flatMap((row) => outbox.found(row) ?? []);
 
   /**
    * By stream, the lowest pending entry at the last read. A counter numbers entries in the order of
@@ -81,9 +82,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
   };
 
   const inRange = async (range: SequenceRange, limit: number, withBody: boolean) => {
-    const found = (await run(entriesIn(tables, range, limit, withBody))).flatMap(
-      (row) => outbox.found(row) ?? [],
-    );
+    const found = foundIn(await run(entriesIn(tables, range, limit, withBody)));
     for (const { record } of found)
       refuseUnreadable(record, `the entry for sequence number ${record.seq}`);
     return found;
@@ -150,9 +149,7 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async pending(stream, limit) {
       const lowest = lowestOf.get(stream);
       const rows = await pages.read(limit)({ stream, lowest });
-      const entries = untilUnreadable(
-        rows.flatMap((row) => outbox.found(row) ?? []).map(pendingOf),
-      );
+      const entries = untilUnreadable(foundIn(rows).map(pendingOf));
       // A search may have forgotten the stream during this read.
       if (entries[0] && lowestOf.get(stream) === lowest) rememberLowest(entries[0].entry);
       return entries;
@@ -215,10 +212,9 @@ export function postgresStreamStore(server: Server, tables: Tables): StreamStore
     async rejected(limit) {
       const rows = await run(sql`SELECT ${outbox.fields(true)} FROM ${outbox.name} t
         WHERE t.state = 'dead' AND t.body IS NOT NULL LIMIT ${limit}`);
-      return rows
-        .flatMap((row) => outbox.found(row) ?? [])
+      return foundIn(rows)
         .filter(({ record }) => isReadable(record))
-        .map(({ id, record, version }) => ({ id, entry: record as Entry, version }));
+        .map(pendingOf);
     },
 
     async note(pending, change) {

@@ -11,7 +11,7 @@ import type {
   DeadLetterStore,
   RetryOwner,
 } from '../../failures/dead-letters/store.ts';
-import type { RetryStore } from '../../failures/retries/store.ts';
+import type { RetryRecord, RetryStore } from '../../failures/retries/store.ts';
 import { droppingBody, keepingBody } from './bodies.ts';
 import { shareStatements } from './connection/shared-statements.ts';
 import { storedName } from './decide.ts';
@@ -59,12 +59,8 @@ function waitingRecords<R extends Revised & RetryOwner & BodyHolder & { readonly
  */
 export function postgresRetryStore(server: Server, tables: Tables): RetryStore {
   const { retries } = tables;
-  const { records, due, nextDueAtMs, watch } = waitingRecords(
-    server,
-    tables,
-    retries,
-    ({ runId }) => runId === '',
-  );
+  const isWork = ({ runId }: RetryRecord) => runId === '';
+  const { records, due, nextDueAtMs, watch } = waitingRecords(server, tables, retries, isWork);
   const remove = shareRemovals(server, retries);
   return {
     ...records,
@@ -87,11 +83,8 @@ export function postgresRetryStore(server: Server, tables: Tables): RetryStore {
     },
     async endOf(queue, end) {
       const order = raw(end === 'first' ? 'ASC' : 'DESC');
-      return (
-        await retries.select(
-          sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`,
-        )
-      ).map(listed)[0];
+      const rest = sql`t.queue = ${storedName(queue)} ORDER BY t.position ${order} LIMIT 1`;
+      return (await retries.select(rest)).map(listed)[0];
     },
   };
 }
@@ -123,12 +116,10 @@ type Page = { readonly query: DeadLetterQuery; readonly limit: number; readonly 
 
 /** Concurrent lookups by key share a statement. Only those that may have a result read their page. */
 function readingPages(server: Server, table: Table<DeadLetterRecord>): DeadLetterStore['page'] {
-  const read = async ({ query, limit, after }: Page) =>
-    (
-      await table.select(
-        sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`,
-      )
-    ).map(listed);
+  const read = async ({ query, limit, after }: Page) => {
+    const rest = sql`${matching(query)} AND t.id > ${storedName(after)} ORDER BY t.id LIMIT ${limit}`;
+    return (await table.select(rest)).map(listed);
+  };
   const readOfKey = shareStatements(server.queue, {
     sizeOf: () => ({ items: 1, bytes: 0 }),
     sendAlone: read,
@@ -148,12 +139,8 @@ function readingPages(server: Server, table: Table<DeadLetterRecord>): DeadLette
 /** Dead letters in the table `dead_letters`. */
 export function postgresDeadLetterStore(server: Server, tables: Tables): DeadLetterStore {
   const { deadLetters } = tables;
-  const { records, due, watch } = waitingRecords(
-    server,
-    tables,
-    deadLetters,
-    ({ state, runId }) => state === 'retrying' && runId === '',
-  );
+  const isWork = ({ state, runId }: DeadLetterRecord) => state === 'retrying' && runId === '';
+  const { records, due, watch } = waitingRecords(server, tables, deadLetters, isWork);
   return {
     ...records,
     watch,
