@@ -1,58 +1,36 @@
+const deadLetters = (about: string) => ({ fate: 'deadLetter', about }) as const;
+const nacks = (about: string) => ({ fate: 'nack', about }) as const;
+
 /**
  * Every error code, and what happens to a message whose handling throws it. Expected outcomes
  * (duplicate, early, in progress) are verdicts, not errors. Any other error comes from the user's
  * handler, and the message is nacked.
  */
 export const errorCodes = {
-  MALFORMED_MESSAGE: {
-    fate: 'deadLetter',
-    about: 'An attribute or the body is invalid.',
-  },
-  KEY_MISSING: {
-    fate: 'deadLetter',
-    about: 'The message lacks the deduplication key that its consumer expects.',
-  },
-  MESSAGE_TOO_LARGE: {
-    fate: 'deadLetter',
-    about: 'The message exceeds a limit of Pub/Sub, Firestore or Cloud Tasks.',
-  },
-  LEDGER_MISSING: {
-    fate: 'deadLetter',
-    about: 'The ledger entry of a delayed message was deleted.',
-  },
-  PAYLOAD_MISSING: {
-    fate: 'deadLetter',
-    about: 'The stored body of a delayed message is missing or has changed.',
-  },
-  REFUSED: { fate: 'deadLetter', about: 'A service or sink permanently rejected the request.' },
-  STORE_UNAVAILABLE: { fate: 'nack', about: 'The store timed out or returned a transient error.' },
-  RECORD_UNREADABLE: {
-    fate: 'nack',
-    about: 'This version cannot read the record that is stored under the key.',
-  },
-  IN_PROGRESS: { fate: 'nack', about: 'Another attempt holds the lease on the key.' },
-  LEASE_LOST: {
-    fate: 'nack',
-    about: 'Another attempt took over the key, so this result was not recorded.',
-  },
-  KEY_CONFLICT: { fate: 'deadLetter', about: 'The key was already used for different content.' },
-  OUTCOME_UNKNOWN: {
-    fate: 'deadLetter',
-    about: 'An attempt crashed, and its external side effects may or may not have happened.',
-  },
-  RESULT_NOT_KEPT: {
-    fate: 'nack',
-    about: 'The work of this key is done, but its result was not stored.',
-  },
-  SERVICE_UNAVAILABLE: {
-    fate: 'nack',
-    about: 'Pub/Sub, Cloud Tasks or a sink timed out or returned a transient error.',
-  },
-  STREAM_CONTENDED: {
-    fate: 'nack',
-    about: 'Too many publishers wrote to one stream at once; no sequence number was assigned.',
-  },
-  NOT_FOUND: { fate: 'nack', about: 'A topic, subscription or queue does not exist.' },
+  MALFORMED_MESSAGE: deadLetters('An attribute or the body is invalid.'),
+  KEY_MISSING: deadLetters('The message lacks the deduplication key that its consumer expects.'),
+  MESSAGE_TOO_LARGE: deadLetters(
+    'The message exceeds a limit of Pub/Sub, Firestore or Cloud Tasks.',
+  ),
+  LEDGER_MISSING: deadLetters('The ledger entry of a delayed message was deleted.'),
+  PAYLOAD_MISSING: deadLetters('The stored body of a delayed message is missing or has changed.'),
+  REFUSED: deadLetters('A service or sink permanently rejected the request.'),
+  STORE_UNAVAILABLE: nacks('The store timed out or returned a transient error.'),
+  RECORD_UNREADABLE: nacks('This version cannot read the record that is stored under the key.'),
+  IN_PROGRESS: nacks('Another attempt holds the lease on the key.'),
+  LEASE_LOST: nacks('Another attempt took over the key, so this result was not recorded.'),
+  KEY_CONFLICT: deadLetters('The key was already used for different content.'),
+  OUTCOME_UNKNOWN: deadLetters(
+    'An attempt crashed, and its external side effects may or may not have happened.',
+  ),
+  RESULT_NOT_KEPT: nacks('The work of this key is done, but its result was not stored.'),
+  SERVICE_UNAVAILABLE: nacks(
+    'Pub/Sub, Cloud Tasks or a sink timed out or returned a transient error.',
+  ),
+  STREAM_CONTENDED: nacks(
+    'Too many publishers wrote to one stream at once; no sequence number was assigned.',
+  ),
+  NOT_FOUND: nacks('A topic, subscription or queue does not exist.'),
   INVALID_SETTINGS: {
     fate: 'exit',
     about: 'An option or setting is missing, unknown or out of range.',

@@ -27,94 +27,55 @@ const latencyBoundsMs: readonly number[] = [
   3_600_000, 21_600_000, 86_400_000, 604_800_000,
 ];
 
+const counter = <About extends string>(about: About) => ({ kind: 'counter', about }) as const;
+const gauge = <About extends string>(about: About) => ({ kind: 'gauge', about }) as const;
+const secondsGauge = <About extends string>(about: About) =>
+  ({ kind: 'gauge', unit: 's', about }) as const;
+
 /** Every metric of the toolkit; attributes hold names and reasons, never a key or a payload. */
 export const metrics = {
-  'ptk.dedup.handled': {
-    kind: 'counter',
-    about: 'Finished attempts, by `outcome`: processed, failed',
-  },
-  'ptk.dedup.duplicates': {
-    kind: 'counter',
-    about:
-      'Duplicates, by `kind`: redelivery (by Pub/Sub), publisher_retry, hop (through a delay or dead letter), zombie (an attempt that outlived its lease)',
-  },
-  'ptk.dedup.in_progress': {
-    kind: 'counter',
-    about: 'Deliveries that arrived while another attempt held their key',
-  },
-  'ptk.dedup.conflicts': {
-    kind: 'counter',
-    about: 'Messages that reused a completed key with different content',
-  },
-  'ptk.dedup.lease_lost': {
-    kind: 'counter',
-    about: 'Attempts whose key was taken over by another attempt',
-  },
-  'ptk.dedup.given_up': {
-    kind: 'counter',
-    about:
-      'Handlers of a deployed function or of the low-level API that exceeded their maximum run time',
-  },
-  'ptk.dedup.record_lost': {
-    kind: 'counter',
-    about: 'Records that the store lost while their handler was running',
-  },
-  'ptk.dedup.abandoned': {
-    kind: 'counter',
-    about: 'Crashed attempts with external effects, by `decision`: done, run_again, escalated',
-  },
-  'ptk.dedup.unguarded': {
-    kind: 'counter',
-    about:
-      'Messages handled without deduplication, because the store was down (`open`) or the key was missing',
-  },
-  'ptk.dedup.shadowed': {
-    kind: 'counter',
-    about: 'Messages that ran only because of shadow mode, by `reason`',
-  },
-  'ptk.dedup.results_dropped': {
-    kind: 'counter',
-    about: 'Results that were not stored, by `reason`: size, form',
-  },
-  'ptk.fifo.parked': {
-    kind: 'counter',
-    about: 'Messages parked until their turn, by `reason`: early, busy, blocked, epoch, restore',
-  },
-  'ptk.fifo.not_parked': {
-    kind: 'counter',
-    about: 'Messages that were nacked because they were too large to park',
-  },
-  'ptk.fifo.blocked': {
-    kind: 'counter',
-    about:
-      'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived), restore (a key recurs after a restore of the publisher)',
-  },
-  'ptk.fifo.lease_lost': {
-    kind: 'counter',
-    about: 'Messages whose stream was taken over while their handler was running',
-  },
-  'ptk.fifo.gaps': {
-    kind: 'counter',
-    about: 'Times a sweep found a stream waiting for a missing sequence number',
-  },
-  'ptk.retries.stored': {
-    kind: 'counter',
-    about:
-      'Deliveries stored for a later attempt and acked, by `reason`: failed, retry, queued (behind their ordering key)',
-  },
-  'ptk.fifo.stuck': {
-    kind: 'counter',
-    about: 'Times a sweep found a stream whose next message has been retrying for too long',
-  },
-  'ptk.fifo.skipped': {
-    kind: 'counter',
-    about: 'Gaps that a sweep skipped because their sequence numbers had no outbox entry',
-  },
-  'ptk.dead_letters': {
-    kind: 'counter',
-    about:
-      'Messages that became dead letters, by `reason`; `consumer` is empty for the release service',
-  },
+  'ptk.dedup.handled': counter('Finished attempts, by `outcome`: processed, failed'),
+  'ptk.dedup.duplicates': counter(
+    'Duplicates, by `kind`: redelivery (by Pub/Sub), publisher_retry, hop (through a delay or dead letter), zombie (an attempt that outlived its lease)',
+  ),
+  'ptk.dedup.in_progress': counter('Deliveries that arrived while another attempt held their key'),
+  'ptk.dedup.conflicts': counter('Messages that reused a completed key with different content'),
+  'ptk.dedup.lease_lost': counter('Attempts whose key was taken over by another attempt'),
+  'ptk.dedup.given_up': counter(
+    'Handlers of a deployed function or of the low-level API that exceeded their maximum run time',
+  ),
+  'ptk.dedup.record_lost': counter('Records that the store lost while their handler was running'),
+  'ptk.dedup.abandoned': counter(
+    'Crashed attempts with external effects, by `decision`: done, run_again, escalated',
+  ),
+  'ptk.dedup.unguarded': counter(
+    'Messages handled without deduplication, because the store was down (`open`) or the key was missing',
+  ),
+  'ptk.dedup.shadowed': counter('Messages that ran only because of shadow mode, by `reason`'),
+  'ptk.dedup.results_dropped': counter('Results that were not stored, by `reason`: size, form'),
+  'ptk.fifo.parked': counter(
+    'Messages parked until their turn, by `reason`: early, busy, blocked, epoch, restore',
+  ),
+  'ptk.fifo.not_parked': counter('Messages that were nacked because they were too large to park'),
+  'ptk.fifo.blocked': counter(
+    'Streams that became blocked, by `reason`: attempts (exhausted), epoch (a newer epoch arrived), restore (a key recurs after a restore of the publisher)',
+  ),
+  'ptk.fifo.lease_lost': counter(
+    'Messages whose stream was taken over while their handler was running',
+  ),
+  'ptk.fifo.gaps': counter('Times a sweep found a stream waiting for a missing sequence number'),
+  'ptk.retries.stored': counter(
+    'Deliveries stored for a later attempt and acked, by `reason`: failed, retry, queued (behind their ordering key)',
+  ),
+  'ptk.fifo.stuck': counter(
+    'Times a sweep found a stream whose next message has been retrying for too long',
+  ),
+  'ptk.fifo.skipped': counter(
+    'Gaps that a sweep skipped because their sequence numbers had no outbox entry',
+  ),
+  'ptk.dead_letters': counter(
+    'Messages that became dead letters, by `reason`; `consumer` is empty for the release service',
+  ),
   'ptk.delay.lateness': {
     kind: 'histogram',
     unit: 'ms',
@@ -122,20 +83,13 @@ export const metrics = {
     // An SDK's default buckets end at 10 s.
     bounds: latenessBoundsMs,
   },
-  'ptk.delay.forged': {
-    kind: 'counter',
-    about:
-      'Requests to the release service that did not come from a configured queue, by `reason`: header, queue, token',
-  },
-  'ptk.pull.extension_ended': {
-    kind: 'counter',
-    about:
-      'Deliveries whose ack deadline could no longer be extended, by `why`: refused, time (only with `startPull`)',
-  },
-  'ptk.pull.ack_failed': {
-    kind: 'counter',
-    about: 'Acks that an exactly-once subscription rejected',
-  },
+  'ptk.delay.forged': counter(
+    'Requests to the release service that did not come from a configured queue, by `reason`: header, queue, token',
+  ),
+  'ptk.pull.extension_ended': counter(
+    'Deliveries whose ack deadline could no longer be extended, by `why`: refused, time (only with `startPull`)',
+  ),
+  'ptk.pull.ack_failed': counter('Acks that an exactly-once subscription rejected'),
   'ptk.store.duration': {
     kind: 'histogram',
     unit: 'ms',
@@ -156,62 +110,32 @@ export const metrics = {
     bounds: latencyBoundsMs,
   },
   // Exporters differ in whether they append a unit, unless the name already ends with it.
-  'ptk.subscription.blocked': {
-    kind: 'gauge',
-    about: 'Blocked streams, without those that continue in a new epoch by themselves',
-  },
-  'ptk.subscription.parked': {
-    kind: 'gauge',
-    about: 'Messages of streams that wait in the database for their turn',
-  },
-  'ptk.subscription.retrying': {
-    kind: 'gauge',
-    about:
-      'Messages that wait for another attempt, including stored retries and those queued behind an ordering key',
-  },
-  'ptk.subscription.dead_letters': {
-    kind: 'gauge',
-    about:
-      'Stored dead letters; `subscription` is empty for those of delays, the outbox and removed subscriptions',
-  },
-  'ptk.subscription.oldest_wait_seconds': {
-    kind: 'gauge',
-    unit: 's',
-    about:
-      'How long the oldest parked, retrying or long-running message, or blocked stream, has waited. A planned wait counts from its due time',
-  },
-  'ptk.subscription.idle_seconds': {
-    kind: 'gauge',
-    unit: 's',
-    about: 'Time since a message was last handled; absent before the first',
-  },
-  'ptk.subscription.paused': {
-    kind: 'gauge',
-    about: '1 while the subscription is paused, otherwise 0',
-  },
-  'ptk.subscription.paused_seconds': {
-    kind: 'gauge',
-    unit: 's',
-    about: 'Time since the subscription was paused for all workers, otherwise 0',
-  },
-  'ptk.outbox.pending': {
-    kind: 'gauge',
-    about: 'Outbox entries that are not published yet',
-  },
-  'ptk.outbox.oldest_age_seconds': {
-    kind: 'gauge',
-    unit: 's',
-    about: 'Age of the oldest unpublished outbox entry, or 0',
-  },
-  'ptk.delay.overdue_seconds': {
-    kind: 'gauge',
-    unit: 's',
-    about: 'How long the earliest unpublished delayed message is past its due time, or 0',
-  },
-  'ptk.delay.pending': {
-    kind: 'gauge',
-    about: 'Delayed messages that are not published yet',
-  },
+  'ptk.subscription.blocked': gauge(
+    'Blocked streams, without those that continue in a new epoch by themselves',
+  ),
+  'ptk.subscription.parked': gauge('Messages of streams that wait in the database for their turn'),
+  'ptk.subscription.retrying': gauge(
+    'Messages that wait for another attempt, including stored retries and those queued behind an ordering key',
+  ),
+  'ptk.subscription.dead_letters': gauge(
+    'Stored dead letters; `subscription` is empty for those of delays, the outbox and removed subscriptions',
+  ),
+  'ptk.subscription.oldest_wait_seconds': secondsGauge(
+    'How long the oldest parked, retrying or long-running message, or blocked stream, has waited. A planned wait counts from its due time',
+  ),
+  'ptk.subscription.idle_seconds': secondsGauge(
+    'Time since a message was last handled; absent before the first',
+  ),
+  'ptk.subscription.paused': gauge('1 while the subscription is paused, otherwise 0'),
+  'ptk.subscription.paused_seconds': secondsGauge(
+    'Time since the subscription was paused for all workers, otherwise 0',
+  ),
+  'ptk.outbox.pending': gauge('Outbox entries that are not published yet'),
+  'ptk.outbox.oldest_age_seconds': secondsGauge('Age of the oldest unpublished outbox entry, or 0'),
+  'ptk.delay.overdue_seconds': secondsGauge(
+    'How long the earliest unpublished delayed message is past its due time, or 0',
+  ),
+  'ptk.delay.pending': gauge('Delayed messages that are not published yet'),
 } as const satisfies Readonly<Record<string, Metric>>;
 
 export type MetricName = keyof typeof metrics;
