@@ -59,6 +59,15 @@ export type LeaseFields = Revised & {
   readonly leaseMs: number;
 };
 
+/** Those fields for the next write of a record that nobody holds. */
+export const unheldAfter = (before: Partial<Revised> | undefined, opId: string): LeaseFields => ({
+  v: 1,
+  rev: (before?.rev ?? 0) + 1,
+  runId: '',
+  opId,
+  leaseMs: 0,
+});
+
 /**
  * Reports a record at once, and after each write that has an `alert` or directives. A store may
  * report other writes too.

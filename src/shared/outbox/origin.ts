@@ -3,6 +3,7 @@ import {
   coordinationIds,
   type LeaseFields,
   recordAccessor,
+  unheldAfter,
 } from '../core/coordination.ts';
 import { logFailure } from '../core/log-failure.ts';
 import { hash } from '../core/message.ts';
@@ -114,11 +115,7 @@ export function createOrigin<Transaction>(
       const before: Partial<OriginRecord> = current?.record ?? {};
       const record: OriginRecord = {
         ...before,
-        v: 1,
-        rev: (before.rev ?? 0) + 1,
-        runId: '',
-        opId: system.randomId(),
-        leaseMs: 0,
+        ...unheldAfter(before, system.randomId()),
         ...(before.origin === undefined && newId()),
         ...change,
       };
@@ -153,7 +150,7 @@ export function createOrigin<Transaction>(
   };
 
   return {
-    get(how: keyof typeof rereadMs, transaction?: Transaction): Origin | Promise<Origin> {
+    get(how, transaction) {
       if (parts.isTemporary) return remember(newId());
       if (known && Math.abs(clock.nowMs() - known.atMs) < rereadMs[how]) return known.origin;
       if (transaction === undefined) return read();
@@ -162,16 +159,11 @@ export function createOrigin<Transaction>(
       return readWithin(transaction);
     },
 
-    settled: async (): Promise<unknown> => reading?.catch(() => {}),
+    settled: async () => reading?.catch(() => {}),
 
-    confirmRestore: async (): Promise<Origin> =>
-      save({ restoredMs: Math.ceil(await store.streams.readClock()) }),
+    confirmRestore: async () => save({ restoredMs: Math.ceil(await store.streams.readClock()) }),
 
-    async checked(
-      stream: string,
-      state: CounterState,
-      transaction?: Transaction,
-    ): Promise<CounterState> {
+    async checked(stream, state, transaction) {
       if (!('counter' in state) || !state.counter.source) return state;
       const { counter } = state;
       let { source } = state.counter;

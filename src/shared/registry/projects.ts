@@ -1,5 +1,10 @@
 import type { Store } from '../backends/store/store.ts';
-import { coordinationIds, type LeaseFields, recordAccessor } from '../core/coordination.ts';
+import {
+  coordinationIds,
+  type LeaseFields,
+  recordAccessor,
+  unheldAfter,
+} from '../core/coordination.ts';
 import { projectOf } from '../core/names.ts';
 import type { System } from '../core/ports.ts';
 import { refuseUnreadable, versionOrAbsent } from '../core/records.ts';
@@ -72,11 +77,7 @@ export async function updateProjects(
     if (save !== 'never' && isWanted && changesDecisions(before.projects ?? [], projects)) {
       const record: ProjectsRecord = {
         ...before,
-        v: 1,
-        rev: (before.rev ?? 0) + 1,
-        runId: '',
-        opId: system.randomId(),
-        leaseMs: 0,
+        ...unheldAfter(before, system.randomId()),
         projects,
       };
       const put = await projectsRecord.settledPut(coordination, record, versionOrAbsent(current));

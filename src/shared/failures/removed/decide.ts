@@ -1,4 +1,4 @@
-import { coordinationIds, type LeaseFields } from '../../core/coordination.ts';
+import { coordinationIds, type LeaseFields, unheldAfter } from '../../core/coordination.ts';
 import {
   attribute,
   filterAttributes,
@@ -110,11 +110,7 @@ export const withRemoved = (
   more: Removed,
   opId: string,
 ): RemovalMark => ({
-  v: 1,
-  rev: (mark?.rev ?? 0) + 1,
-  runId: '',
-  opId,
-  leaseMs: 0,
+  ...unheldAfter(mark, opId),
   beforeMs: Math.max(mark?.beforeMs ?? 0, more.beforeMs),
   messageIds: [...new Set([...(mark?.messageIds ?? []), ...more.messageIds])].slice(-maxListed),
   stamps: [...(mark?.stamps ?? []), ...(more.stamps ?? [])].slice(-maxListed / 10),
