@@ -1,13 +1,9 @@
 import type { CoveringReplay, OutOfOrder } from '../../core/diagnosis.ts';
 import { tryParseJson } from '../../core/json.ts';
-import { attribute, instantMsOf, type Message, streamSourceOf } from '../../core/message.ts';
+import { type Message, streamSourceOf } from '../../core/message.ts';
 import { delayConsumer, shortName } from '../../core/names.ts';
 import { stampMs } from '../../outbox/decide-source.ts';
-import {
-  type DeadLetterInfo,
-  deadLetterPolicyAttributes,
-  isSubscription,
-} from '../redrive/parse.ts';
+import { type DeadLetterInfo, isSubscription, sourceTimeIn } from '../redrive/parse.ts';
 import { consumesSequence, type Reason } from '../redrive/reasons.ts';
 import type { DeadLetterRecord, StoredMessage } from './store.ts';
 
@@ -60,10 +56,7 @@ export function withOrderOfRetry<Rest extends Omit<DeadLetterRecord, 'message'>>
 }: Rest & { readonly message?: Envelope | null }) {
   const attributes: Message['attributes'] = Object(message && tryParseJson(message.attributes));
   // An imported dead letter has the publish time of its dead-letter topic.
-  const publishedMs =
-    (!record.imported && message?.publishTimeMs) ||
-    (instantMsOf(attributes[attribute.originTime]) ??
-      instantMsOf(attributes[deadLetterPolicyAttributes.publishTime]));
+  const publishedMs = (!record.imported && message?.publishTimeMs) || sourceTimeIn(attributes);
   const outOfOrder =
     message &&
     outOfOrderOf({ ...record, attributes, orderingKey: message.orderingKey, publishedMs });

@@ -58,6 +58,11 @@ export const deadLetterPolicyAttributes = {
   publishTime: 'CloudPubSubDeadLetterSourceTopicPublishTime',
 } as const;
 
+/** When a message was first published, if the attributes of its dead letter say so. */
+export const sourceTimeIn = (attributes: Attributes): number | undefined =>
+  instantMsOf(attributes[attribute.originTime]) ??
+  instantMsOf(attributes[deadLetterPolicyAttributes.publishTime]);
+
 /** The origin id of a request body that was not a valid push, and so had no message id. */
 const noId = 'none';
 
@@ -80,10 +85,7 @@ export function parseDeadLetter(deadLetter: DeadLetterMessage): DeadLetterInfo {
       redriveOf(deadLetter.message)?.first ??
       parsePublication(attributes[attribute.deadId]) ??
       (originId === knownId ? impliedPublicationOf(attributes, source, originId) : undefined),
-    firstPublishedMs:
-      instantMsOf(attributes[attribute.originTime]) ??
-      instantMsOf(attributes[deadLetterPolicyAttributes.publishTime]) ??
-      deadLetter.publishTimeMs,
+    firstPublishedMs: sourceTimeIn(attributes) ?? deadLetter.publishTimeMs,
     sequenceRef: validSequenceRefOf(deadLetter.message),
     isSequenceConsumed: consumesSequence(reason),
     attempts: parseCount(

@@ -82,6 +82,7 @@ export function rescheduledRetry(
   nowMs: number,
   random: number,
 ): Schedule {
+  const { agedFromMs } = before;
   const failures = before.failures + (isFailure(verdict) ? 1 : 0);
   const wait = waitOf(verdict);
   if (wait) {
@@ -90,18 +91,13 @@ export function rescheduledRetry(
       dueAtMs,
       failures,
       deferrals: 0,
-      agedFromMs: isFailure(verdict) ? before.agedFromMs : dueAtMs,
+      agedFromMs: isFailure(verdict) ? agedFromMs : dueAtMs,
     };
   }
   const lease = otherLeaseOf(verdict);
   const deadMs = lease && deadLeaseWaitMs(lease);
   if (deadMs !== undefined)
-    return {
-      dueAtMs: Math.ceil(nowMs + deadMs),
-      failures,
-      deferrals: 0,
-      agedFromMs: before.agedFromMs,
-    };
+    return { dueAtMs: Math.ceil(nowMs + deadMs), failures, deferrals: 0, agedFromMs };
   const deferrals = before.deferrals + 1;
   // The rest of another run's lease says little about when that run ends.
   const askedMs =
@@ -110,7 +106,7 @@ export function rescheduledRetry(
   const step = isFailure(verdict) ? Math.max(deferrals, failures) : deferrals;
   const backOffMs = Math.min(backOffAfter(defaultBackOff, step, random), backOffLimitMs(verdict));
   const dueAtMs = Math.ceil(nowMs + Math.max(askedMs, backOffMs));
-  return { dueAtMs, failures, deferrals, agedFromMs: before.agedFromMs };
+  return { dueAtMs, failures, deferrals, agedFromMs };
 }
 
 /**
