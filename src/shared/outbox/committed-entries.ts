@@ -122,8 +122,7 @@ export function createCommittedEntries(parts: TurnParts, onTurn: (turn: RelayTur
     // Yield, so that all calls of a transaction share a batch.
     await undefined;
     while (waitingIds.size > 0 && !signal.aborted) {
-      const ids: string[] = [];
-      for (const id of waitingIds) if (ids.push(id) === entriesAtOnce) break;
+      const ids = [...waitingIds.values().take(entriesAtOnce)];
       for (const id of ids) waitingIds.delete(id);
       batch = { ids: new Set(ids), turn: run('', publishBatch(ids)) };
       await waitAtMost(clock, slowMs, batch.turn);

@@ -70,11 +70,10 @@ export function callsIn<Transaction>(
   store: { callsIn(transaction: Transaction): TransactionCalls | undefined },
   transaction: Transaction,
 ): TransactionCalls {
-  const known = store.callsIn(transaction) ?? byTransaction.get(Object(transaction));
-  if (known) return known;
-  const calls = createTransactionCalls();
-  byTransaction.set(Object(transaction), calls);
-  return calls;
+  return (
+    store.callsIn(transaction) ??
+    byTransaction.getOrInsertComputed(Object(transaction), createTransactionCalls)
+  );
 }
 
 /** Like `Promise.all`, but rejects only when all writes have ended, so that the caller may roll back. */
