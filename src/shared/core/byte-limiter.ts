@@ -1,13 +1,3 @@
-/** Limits the number of bytes held in memory at once. */
-export type ByteLimiter = {
-  /**
-   * Calls `begin` once there is capacity, synchronously if possible. The caller must call `leave`
-   * when it is done.
-   */
-  enter(bytes: number, begin: (leave: () => void) => void): ByteTicket;
-  hasWaiters(): boolean;
-};
-
 export type ByteTicket = {
   /** Frees the bytes, or stops waiting for them. Further calls do nothing. */
   leave(): void;
@@ -19,11 +9,11 @@ export type ByteTicket = {
 export const smallBytes = 100_000;
 
 /**
- * Admits requests in order, up to `mostBytes` in total. An oversized request is admitted once no
- * other large request is active.
+ * Limits the number of bytes held in memory at once. It admits requests in order, up to `mostBytes`
+ * in total. An oversized request is admitted once no other large request is active.
  * @param exemptBytes requests up to this size neither wait nor count
  */
-export function createByteLimiter(mostBytes: number, exemptBytes = smallBytes): ByteLimiter {
+export function createByteLimiter(mostBytes: number, exemptBytes = smallBytes) {
   const waiting = new Set<{ readonly bytes: number; start(): void }>();
   let takenBytes = 0;
   const admit = () => {
@@ -34,7 +24,11 @@ export function createByteLimiter(mostBytes: number, exemptBytes = smallBytes): 
     }
   };
   return {
-    enter(bytes, begin) {
+    /**
+     * Calls `begin` once there is capacity, synchronously if possible. The caller must call `leave`
+     * when it is done.
+     */
+    enter(bytes: number, begin: (leave: () => void) => void): ByteTicket {
       let ownBytes = 0;
       const hold = (held: number) => {
         takenBytes += held - ownBytes;

@@ -87,10 +87,10 @@ export function createRepair(parts: RepairParts): () => Promise<Repaired> {
     stored,
   }: Listed): Promise<'rearmed' | 'overdue' | 'tooNew' | undefined> => {
     const { id, dueAtMs } = readable(stored);
-    if (!hasTask(stored.record)) return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
+    const ifOverdue = dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
+    if (!hasTask(stored.record)) return ifOverdue;
     for (const name of taskNamesOf(stored.record, stored.nowMs))
-      if (await scheduler.exists(name))
-        return dueAtMs < stored.nowMs - graceMs ? 'overdue' : undefined;
+      if (await scheduler.exists(name)) return ifOverdue;
     // The task may be missing because it has just completed. The conditional write then fails.
     if (awaitsTask(stored, graceMs)) {
       const { payload } = stored.record;

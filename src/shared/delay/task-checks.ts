@@ -4,25 +4,7 @@ import { awaitsTask } from './decide.ts';
 import { taskNamesOf } from './entries.ts';
 import { type DelayLedger, type DelayRecord, hasTask, ledgerKeyOf } from './ledger.ts';
 
-/**
- * Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and
- * SERVICE_UNAVAILABLE.
- */
-export type TaskChecks = {
-  isMissing(id: string): Promise<boolean>;
-  /**
-   * Checks `size` messages at each of six due times, with one request each. A purge removes all
-   * tasks, so a small sample detects it.
-   */
-  sample(nowMs: number, size: number): Promise<Sample>;
-};
-
-/** `tooNew` counts those without a task that may still get one. They are not `missing`. */
-type Sample = {
-  readonly lookedFor: number;
-  readonly missing: readonly Stored<DelayRecord>[];
-  readonly tooNew: number;
-};
+export type TaskChecks = ReturnType<typeof createTaskChecks>;
 
 /**
  * Within this time, a new entry may still get its task from its writer, and a late message is not
@@ -32,7 +14,11 @@ export const graceMs = 60_000;
 const hourMs = 3_600_000;
 const samplesAheadMs = [0, 1, 24, 7 * 24, 30 * 24, 180 * 24].map((hours) => hours * hourMs);
 
-export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists']): TaskChecks {
+/**
+ * Finds delayed messages without a task. Both calls throw STORE_UNAVAILABLE and
+ * SERVICE_UNAVAILABLE.
+ */
+export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists']) {
   const lacksTask = async (key: string, stored: Stored<DelayRecord>) => {
     if (!hasTask(stored.record)) return false;
     for (const name of taskNamesOf(stored.record, stored.nowMs))
@@ -41,7 +27,7 @@ export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists'
     return awaitsTask(stored, 0) && (await ledger.get(key))?.version === stored.version;
   };
   return {
-    async isMissing(id) {
+    async isMissing(id: string): Promise<boolean> {
       const stored = await ledger.get(ledgerKeyOf(id));
       return (
         stored !== undefined &&
@@ -50,7 +36,12 @@ export function createTaskChecks(ledger: DelayLedger, exists: Scheduler['exists'
         lacksTask(ledgerKeyOf(id), stored)
       );
     },
-    async sample(nowMs, size) {
+    /**
+     * Checks `size` messages at each of six due times, with one request each. A purge removes all
+     * tasks, so a small sample detects it.
+     * @returns as `tooNew`, how many have no task but may still get one. They are not `missing`
+     */
+    async sample(nowMs: number, size: number) {
       // The first sample has no lower bound, so it starts with the overdue entries.
       const pages = samplesAheadMs.map((aheadMs) =>
         ledger.inState(
