@@ -1,11 +1,6 @@
-import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import type { OutgoingMessage } from '../src/shared/core/message.ts';
-import type { Environment } from '../src/shared/core/options.ts';
-import { openDeployable } from './deployable.ts';
-import { type HttpFunction, httpFunction } from './http.ts';
 import type { PushService } from './push-service.ts';
-import { loadSink } from './sink.ts';
 import { consumerOf, type LoadedSink, sinkService, sinkTopicOf } from './sink-service.ts';
 
 /**
@@ -24,10 +19,4 @@ export async function dedupService<Transaction>(
   };
   if (consumer.mode === 'inbox') await runtime.store();
   return sinkService(runtime, { ...consumer, lease: { ...consumer.lease, ...tombstones } }, sink);
-}
-
-export async function startDedup(environment: Environment, folder: string): Promise<HttpFunction> {
-  const runtime = await openDeployable('dedup', environment);
-  const service = await dedupService(runtime, await loadSink(runtime, folder));
-  return httpFunction(withCopyCleanup(runtime, service));
 }

@@ -3,9 +3,6 @@ import { createInputRecorder } from '../src/runtime/delays/input-topics.ts';
 import type { OpenRuntime } from '../src/runtime/open.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
 import { openDelayReceiver } from '../src/runtime/transports/delay-receiver.ts';
-import type { Environment } from '../src/shared/core/options.ts';
-import { openDeployable } from './deployable.ts';
-import { type HttpFunction, httpFunction } from './http.ts';
 import type { PushService } from './push-service.ts';
 
 /**
@@ -31,8 +28,4 @@ export async function delayService<Transaction>(
 
 export async function assembleDelay(runtime: OpenRuntime): Promise<PushService> {
   return withCopyCleanup(runtime, await delayService(runtime, createInputRecorder(runtime)));
-}
-
-export async function startDelay(environment: Environment): Promise<HttpFunction> {
-  return httpFunction(await assembleDelay(await openDeployable('delay', environment)));
 }

@@ -1,12 +1,8 @@
-import { withCopyCleanup } from '../src/operator/dead-letters/copy-cleanup.ts';
 import type { FifoConfig } from '../src/runtime/consume/layers.ts';
 import type { Runtime } from '../src/runtime/runtime.ts';
-import { type Environment, readOptions } from '../src/shared/core/options.ts';
+import { readOptions } from '../src/shared/core/options.ts';
 import { fifoOptions } from '../src/shared/fifo/options.ts';
-import { openDeployable } from './deployable.ts';
-import { type HttpFunction, httpFunction } from './http.ts';
 import type { PushService } from './push-service.ts';
-import { loadSink } from './sink.ts';
 import { type Configured, consumerOf, type LoadedSink, sinkService } from './sink-service.ts';
 
 /** Runs the sink in order and once. `/relay` publishes what crashed publishers left, and delayed messages that are due. */
@@ -22,12 +18,6 @@ export async function fifoService<Transaction>(
   const relay: typeof pass = (how) => pass(how).finally(runtime.registration.renewed);
   // Protection: the fifo function runs the relay on a schedule.
   return { ...service, commands: { ...service.commands, '/relay': relay } };
-}
-
-export async function startFifo(environment: Environment, folder: string): Promise<HttpFunction> {
-  const runtime = await openDeployable('fifo', environment);
-  const service = await fifoService(runtime, await loadSink(runtime, folder));
-  return httpFunction(withCopyCleanup(runtime, service));
 }
 
 function streamRulesOf({ config: { settings, tuning }, publisher }: Configured): FifoConfig {

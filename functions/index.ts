@@ -2,26 +2,10 @@ import { http } from '@google-cloud/functions-framework';
 import { readEnvironment } from '../src/runtime/config/settings.ts';
 import { preferBundledClients } from '../src/shared/backends/packages.ts';
 import { textOf } from '../src/shared/core/errors.ts';
-import type { Environment } from '../src/shared/core/options.ts';
 import { keepBodyBytes } from './body-bytes.ts';
-import { startDedup } from './dedup.ts';
-import { startDelay } from './delay.ts';
-import { startFifo } from './fifo.ts';
-import type { HttpFunction } from './http.ts';
 import { withProbes } from './probes.ts';
-import { startRelease } from './release.ts';
 import { outsideDomain } from './request-domain.ts';
-import { startRoute } from './route.ts';
-
-const targets: Readonly<
-  Record<string, (environment: Environment, folder: string) => Promise<HttpFunction>>
-> = {
-  dedup: startDedup,
-  delay: startDelay,
-  fifo: startFifo,
-  release: startRelease,
-  route: startRoute,
-};
+import { targets } from './targets.ts';
 
 /**
  * Validates and connects the target before the framework listens, so that a misconfigured function
@@ -29,7 +13,7 @@ const targets: Readonly<
  */
 const target = process.env.FUNCTION_TARGET ?? '';
 try {
-  const start = targets[target];
+  const start = targets[target as keyof typeof targets];
   if (!start)
     throw new Error(
       `FUNCTION_TARGET is "${target}"; it must be one of ${Object.keys(targets).join(', ')}`,

@@ -1,17 +1,14 @@
 import express from 'express';
 import { createApp } from '../../appengine/app.ts';
-import { dedupService } from '../../functions/dedup.ts';
 import { assembleDelay } from '../../functions/delay.ts';
-import { fifoService } from '../../functions/fifo.ts';
 import { httpFunction } from '../../functions/http.ts';
 import { withProbes } from '../../functions/probes.ts';
 import type { PushService } from '../../functions/push-service.ts';
 import { releaseService } from '../../functions/release.ts';
-import { assembleRoute } from '../../functions/route.ts';
 import { loadSink } from '../../functions/sink.ts';
+import { assembleWithSink } from '../../functions/targets.ts';
 import { refusalOf } from '../emulator/callers.ts';
 import type { Emulator } from '../emulator/server.ts';
-import { withCopyCleanup } from '../operator/dead-letters/copy-cleanup.ts';
 import { configOf } from '../runtime/config/config.ts';
 import type { Deployable } from '../runtime/config/settings.ts';
 import { serveOnLoopback } from '../runtime/context/loopback-server.ts';
@@ -74,10 +71,7 @@ export async function hostDeployables(
     // The caller has decided which hosts may be called over plain HTTP.
     const loaded = await loadSink(runtime, '', { allowsPlainHttp: true });
     const sink = route ? { handle: watch(route, loaded.handle as Handler) } : loaded;
-    const service =
-      kind === 'route'
-        ? await assembleRoute(runtime, sink)
-        : withCopyCleanup(runtime, await (route ? fifoService : dedupService)(runtime, sink));
+    const service = await assembleWithSink(kind, runtime, sink);
     // Wait until the function has recorded itself in the database, where other commands look for it.
     await runtime.registration.renewed();
     return service;

@@ -1,8 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { startDedup } from '../../../functions/dedup.ts';
-import { startDelay } from '../../../functions/delay.ts';
-import { startFifo } from '../../../functions/fifo.ts';
-import { startRoute } from '../../../functions/route.ts';
+import { targets } from '../../../functions/targets.ts';
 import { startAppEngine, startFunction } from '../../support/processes/deployables.ts';
 import {
   badSettings,
@@ -12,18 +9,12 @@ import {
   withoutAppEngine,
 } from '../support/start-cases.ts';
 
-const starts = {
-  dedup: startDedup,
-  delay: startDelay,
-  fifo: startFifo,
-  route: startRoute,
-} as const;
 /**
  * Runs the startup steps that the named function runs before it listens. They run in this process,
  * because a child process takes a second to start.
  */
 const startHere = (name: Name, env: Record<string, string>) =>
-  starts[name](env, import.meta.dirname).then(() => ({ kill: () => Promise.resolve() }));
+  targets[name](env, import.meta.dirname).then(() => ({ kill: () => Promise.resolve() }));
 
 describe('a deployable that cannot work does not start, and says why in one sentence', () => {
   test.each(badSettings)('%s', async (_, name, env, expected) => {
