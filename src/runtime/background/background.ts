@@ -28,8 +28,7 @@ import {
   startRuntimeRelay,
 } from '../../shared/outbox/relay.ts';
 import { sharedPublisher } from '../../shared/outbox/shared-publisher.ts';
-import type { PendingEntry, StreamStore } from '../../shared/outbox/store.ts';
-import { asRelayLeases } from '../../shared/outbox/store.ts';
+import { asRelayLeases, type PendingEntry, type StreamStore } from '../../shared/outbox/store.ts';
 import { takesProductionPaths } from '../config/emulation.ts';
 import type { RunningSubscription } from '../consume/subscription.ts';
 import type { RuntimeContext } from '../context/context.ts';

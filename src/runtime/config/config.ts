@@ -144,6 +144,11 @@ const release = {
   variables: [...deployable, ...keys, ...tasks, 'DRAINING_QUEUES', 'RELEASE_TOKEN'],
 } as const;
 
+const commandWithoutProbes = {
+  preset: { ...presets.function, writesProbes: false },
+  variables: [...command, ...tasks],
+};
+
 /** The preset of each program, and the variables that have an effect on it. */
 export const programs: Readonly<
   Record<Program, { readonly preset: Preset; readonly variables: readonly SettingName[] }>
@@ -176,14 +181,8 @@ export const programs: Readonly<
   },
   delayCommand: { preset: presets.function, variables: [...command, ...tasks] },
   restoredCommand: { preset: presets.function, variables: [...command, ...tasks] },
-  subscriptionsCommand: {
-    preset: { ...presets.function, writesProbes: false },
-    variables: [...command, ...tasks],
-  },
-  eraseCommand: {
-    preset: { ...presets.function, writesProbes: false },
-    variables: [...command, ...tasks],
-  },
+  subscriptionsCommand: commandWithoutProbes,
+  eraseCommand: commandWithoutProbes,
   // An operator's skip must not lose the message.
   fifoCommand: {
     preset: presets.withStoredDeadLetters,

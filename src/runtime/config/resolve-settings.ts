@@ -1,8 +1,7 @@
 import { invalid } from '../../shared/core/errors.ts';
 import { shortName } from '../../shared/core/names.ts';
 import { queueFor } from '../../shared/delay/decide.ts';
-import type { DelayRecord } from '../../shared/delay/ledger.ts';
-import { hasTask } from '../../shared/delay/ledger.ts';
+import { type DelayRecord, hasTask } from '../../shared/delay/ledger.ts';
 import type { ReleaseTarget } from '../../shared/delay/tasks.ts';
 import { releaseNameOf } from '../../shared/registry/decide.ts';
 import type { Registry } from '../../shared/registry/registry.ts';

@@ -11,30 +11,19 @@ import { dedupOptions } from '../../shared/dedup/options.ts';
 import type { Config } from '../config/config.ts';
 import type { ConsumerConfig } from './layers.ts';
 
-/** A variable whose value the function has replaced. */
-interface Adjustment {
-  readonly variable: string;
-  readonly value: number | string;
-  readonly warning: string;
-}
-
-interface FunctionFit {
-  readonly consumer: ConsumerConfig;
-  readonly adjustments: readonly Adjustment[];
-}
-
 const reasons = {
   leaseMs: "the subscription's ack deadline is longer",
   ttlSeconds: "the subscription's message retention is longer",
   early: "the subscription's dead-letter policy would take nacked early messages",
 } as const;
 
+/** A variable whose value the function has replaced. */
 const adjustmentOf = (
   variable: string,
   given: number | string,
   value: number | string,
   reason: string,
-): Adjustment => ({
+) => ({
   variable,
   value,
   warning: `${variable} is ${given}, but ${reason}, so this instance uses ${value}; unless a deployment is in progress, change the variable or the subscription`,
@@ -51,8 +40,8 @@ export function decideFunctionFit(
   config: Pick<Config, 'isOnlyInstance' | 'tuning'>,
   consumer: ConsumerConfig,
   facts: SubscriptionFacts,
-): FunctionFit {
-  const adjustments: Adjustment[] = [];
+) {
+  const adjustments: ReturnType<typeof adjustmentOf>[] = [];
   const dedup = { ...readOptions(dedupOptions, consumer.dedup, config.tuning) };
   const mismatches = consumer.mode === 'off' ? [] : checkKeys(factsForKeys(facts, config), dedup);
   for (const { level, fix } of mismatches) {
@@ -70,8 +59,6 @@ export function decideFunctionFit(
       ({ level }) => level === 'refuse',
     );
   if (mustPark) adjustments.push(adjustmentOf('FIFO_EARLY', 'nack', 'park', reasons.early));
-  return {
-    consumer: { ...consumer, dedup, ...(mustPark && { fifo: { ...fifo, early: 'park' } }) },
-    adjustments,
-  };
+  const parking = mustPark && { fifo: { ...fifo, early: 'park' as const } };
+  return { consumer: { ...consumer, dedup, ...parking }, adjustments };
 }

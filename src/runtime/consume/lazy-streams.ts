@@ -1,12 +1,14 @@
-import { neverThrowing, type VerdictHandler } from '../../shared/core/delivery.ts';
+import { choosingBy, neverThrowing, type VerdictHandler } from '../../shared/core/delivery.ts';
 import { lazy } from '../../shared/core/lazy.ts';
-import { attribute } from '../../shared/core/message.ts';
+import { attribute, type Message } from '../../shared/core/message.ts';
 import type { FifoHandler } from '../../shared/fifo/fifo.ts';
 import type { RuntimeContext } from '../context/context.ts';
 import type { Consumer } from './layers.ts';
 import { noSweep } from './sweeps.ts';
 
 const streamAttributes = [attribute.stream, attribute.sequence, attribute.epoch];
+const hasStreamAttribute = ({ attributes }: Message) =>
+  streamAttributes.some((name) => name in attributes);
 
 /**
  * A consumer for a program that may have no database. The layers that need a database are opened by
@@ -22,11 +24,7 @@ export function withLazyStreams(
   const inOrder = neverThrowing(log, async (message, context) =>
     (await ordered())(message, context),
   );
-  const handle: VerdictHandler = (message, context) =>
-    (streamAttributes.some((name) => name in message.attributes) ? inOrder : unordered)(
-      message,
-      context,
-    );
+  const handle = choosingBy(hasStreamAttribute, inOrder, unordered);
 
   const hasDatabase = async (): Promise<boolean> =>
     Boolean(await ordered.opened()) || storeSetup.exists();

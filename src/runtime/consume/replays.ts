@@ -155,7 +155,7 @@ export function createReplayProgress(
   };
 }
 
-interface ReplayRules {
+export interface ReplayRules {
   directive(): Directive;
   isInStream(message: Message): boolean;
   /** Lets a replayed message without a stream run again. Absent without deduplication. */

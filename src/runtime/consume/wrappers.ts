@@ -28,9 +28,6 @@ export interface Wrappers {
   readonly replayedKey: Wrapper;
 }
 
-const wrap = (outermostFirst: readonly (Wrapper | undefined)[], handle: VerdictHandler) =>
-  outermostFirst.reduceRight((next, wrapper) => wrapper?.(next) ?? next, handle);
-
 /**
  * Lists what a message passes on its way to the layers, in that order.
  *
@@ -40,25 +37,21 @@ const wrap = (outermostFirst: readonly (Wrapper | undefined)[], handle: VerdictH
  * receives messages (`fifo/fifo.ts`)
  */
 export function wrapLayers(layers: VerdictHandler, wrappers: Wrappers) {
-  const { orderingKey, transport, lastDelivery, replayProgress, finishDelivery, finishStored } =
-    wrappers;
-  const { directives, missedReplay, dueTime, erasure, replayedKey } = wrappers;
+  const wrap = (outermostFirst: readonly (keyof Wrappers)[]) =>
+    outermostFirst.reduceRight((next, name) => wrappers[name]?.(next) ?? next, layers);
   return {
-    fromBroker: wrap(
-      [
-        orderingKey,
-        transport,
-        lastDelivery,
-        replayProgress,
-        finishDelivery,
-        directives,
-        missedReplay,
-        dueTime,
-        erasure,
-        replayedKey,
-      ],
-      layers,
-    ),
-    fromStore: wrap([replayProgress, finishStored, directives, erasure, replayedKey], layers),
+    fromBroker: wrap([
+      'orderingKey',
+      'transport',
+      'lastDelivery',
+      'replayProgress',
+      'finishDelivery',
+      'directives',
+      'missedReplay',
+      'dueTime',
+      'erasure',
+      'replayedKey',
+    ]),
+    fromStore: wrap(['replayProgress', 'finishStored', 'directives', 'erasure', 'replayedKey']),
   };
 }

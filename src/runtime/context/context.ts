@@ -150,16 +150,13 @@ function readingOnce(
   read: RegistryContext['registry'],
   kept: KeptRegistries,
 ): RegistryContext['registry'] {
-  return (limit = maxRegistrations) => {
-    const reading =
-      kept.get(limit) ??
+  return (limit = maxRegistrations) =>
+    kept.getOrInsertComputed(limit, () =>
       read(limit).catch((error: unknown) => {
         kept.delete(limit);
         throw error;
-      });
-    kept.set(limit, reading);
-    return reading;
-  };
+      }),
+    );
 }
 
 /** The context for one command of a long-lived process. It reads the registry at most once. */

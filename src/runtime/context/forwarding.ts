@@ -13,6 +13,7 @@ import type { Draft } from '../../shared/core/publishing.ts';
 import { isTraceAttribute } from '../../shared/core/trace-context.ts';
 import { keyUnderSender } from '../../shared/dedup/senders.ts';
 import type { Jobs } from '../../shared/execution/executor.ts';
+import type { Forward } from './decide-forwarding.ts';
 import type { Outgoing } from './message.ts';
 
 type Attributes = Message['attributes'];
@@ -91,14 +92,7 @@ export interface Forwarding {
   cleaned(copy: Draft, topic: string, given: Outgoing): Draft;
 }
 
-type CopiedStream = {
-  /** The name of the stream. */
-  readonly source: string;
-  /** The subscription that delivered the message, if it is known. */
-  readonly subscription: string | undefined;
-  /** The handler's transaction has forwarded to the same topic, so it holds that counter. */
-  readonly isCounterHeld: boolean;
-};
+type CopiedStream = Pick<Forward, 'source' | 'subscription' | 'isCounterHeld'>;
 
 /** @param withoutReceivedTrace removes the trace context that a handler passes on */
 export function createForwarding(

@@ -354,8 +354,7 @@ export function createResources(
       return (await lookUps.required(`topic ${given}`, ask).catch(() => undefined)) === 'missing';
     },
 
-    isDeleted: async (name: string): Promise<boolean> =>
-      (await readSubscription(name)) === 'missing',
+    isDeleted: async (name) => (await readSubscription(name)) === 'missing',
 
     async retentionMs(name: string): Promise<number | 'missing' | undefined> {
       const found = await readSubscription(name);
@@ -368,12 +367,7 @@ export function createResources(
       return typeof found === 'string' ? undefined : pushConfigIn(found);
     },
 
-    async subscription(
-      name: string,
-      of: string | undefined,
-      readClock?: () => Promise<number>,
-      forPush?: ForPush,
-    ): Promise<KnownSubscription | undefined | 'unavailable'> {
+    async subscription(name, of, readClock, forPush) {
       let absentMs = 0;
       const wouldCreate = mayCreate && (!forPush || forPush.create !== undefined);
       let found = await (wouldCreate

@@ -8,7 +8,7 @@ import { createDelay } from '../../shared/delay/on-message.ts';
 import { duringRequests } from '../../shared/execution/scheduling/request-driver.ts';
 import { expireEveryMs, expirySource } from '../background/expiry.ts';
 import type { RuntimeContext } from '../context/context.ts';
-import { type DeadLetterContext, deadLettersOf } from '../context/dead-letters.ts';
+import { deadLettersOf } from '../context/dead-letters.ts';
 import { lookUpPauseMs } from '../context/decide-look-ups.ts';
 import type { HttpCall } from '../context/http.ts';
 import type { RuntimeDelays } from '../delays/delays.ts';
@@ -28,13 +28,18 @@ export async function openDelayReceiver<Transaction>(
   runtime: ReceiverContext<Transaction>,
   onInput?: (topic: string) => Promise<void>,
 ): Promise<DelayReceiver> {
-  const { DELAY_MODE } = runtime.config.settings;
+  const { config, broker, system, log } = runtime;
+  const { DELAY_MODE, SUBSCRIPTION: name } = config.settings;
   const [parts] = await Promise.all([runtime.delays.services(), runtime.tasks.load()]);
   const topicOf = topicsOf(runtime);
-  const noteInput = (subscription: string) =>
-    topicOf(subscription).then((topic) => (topic ? onInput?.(topic) : undefined));
+  const noteInput = (from: string) =>
+    topicOf(from).then((topic) => (topic ? onInput?.(topic) : undefined));
+  const subscription =
+    name === ''
+      ? undefined
+      : broker.subscription(fullSubscriptionName(name, config.projectId)).name;
   // If no variable names the subscription, the first message identifies it.
-  void noteInput(pushSubscriptionOf(runtime)?.name ?? '');
+  void noteInput(subscription ?? '');
   const handlerless = DELAY_MODE === 'handler-less';
   // A handler-less function keeps the store out of a message's path, so a message that waits here
   // may be published twice.
@@ -51,22 +56,6 @@ export async function openDelayReceiver<Transaction>(
     if (onInput) void noteInput(message.subscription);
     return handle(message, context);
   };
-  return receiverOf(runtime, handleAndNote);
-}
-
-type Shared = DeadLetterContext & Pick<RuntimeContext, 'broker'>;
-
-/** The subscription that pushes here, if a variable names it. */
-function pushSubscriptionOf({ config: { settings, projectId }, broker }: Shared) {
-  const { SUBSCRIPTION: name } = settings;
-  return name === '' ? undefined : broker.subscription(fullSubscriptionName(name, projectId));
-}
-
-function receiverOf<Transaction>(
-  runtime: ReceiverContext<Transaction>,
-  handle: VerdictHandler,
-): DelayReceiver {
-  const { system, log } = runtime;
   const deadLetters = deadLettersOf(runtime, {
     consumer: delayConsumer,
     mode: 'off',
@@ -74,12 +63,12 @@ function receiverOf<Transaction>(
   });
   const strays = deadLetters.topic === undefined ? undefined : deadLetters;
   const push = createPush({
-    handle,
+    handle: handleAndNote,
     deadLetters,
     strays,
     system,
     log,
-    subscription: pushSubscriptionOf(runtime)?.name,
+    subscription,
   });
   const expire = duringRequests(expirySource(runtime, 1), expireEveryMs, system.clock, log);
   return async (request) => {
@@ -101,7 +90,7 @@ function topicsOf({
   broker,
   system: { clock },
   log,
-}: Shared): (subscription: string) => Promise<string | undefined> {
+}: RuntimeContext): (subscription: string) => Promise<string | undefined> {
   const known = new Map<string, Promise<string | undefined>>();
   /** When to repeat a look-up that has failed. */
   const againAtMs = new Map<string, number>();
