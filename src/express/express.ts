@@ -3,6 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { parseItem } from 'structured-headers';
 import type { Context } from '../shared/core/delivery.ts';
 import {
+  attempted,
   type ErrorCode,
   errorCodeOf,
   invalid,
@@ -291,12 +292,8 @@ function readKey(values: readonly string[] | undefined): string | Problem {
 }
 
 function quotedKey(text: string): string | undefined {
-  try {
-    const [value] = parseItem(text);
-    return typeof value === 'string' ? value : undefined;
-  } catch {
-    return undefined;
-  }
+  const value = attempted(() => parseItem(text)[0]);
+  return typeof value === 'string' ? value : undefined;
 }
 
 /** Builds the key, scoped by operation and owner, and a fingerprint of the URL and body. */
