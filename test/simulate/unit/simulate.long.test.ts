@@ -8,146 +8,220 @@ const seeds = (from: number, count: number) =>
   Array.from({ length: count }, (_, index) => from + index);
 
 /**
- * Runs that showed a fault. 664: a stalled publish restores a cancelled message. 9171: a message
- * that follows its own tombstone. 15553, 24489: a transaction that has lost its claim runs again
- * beyond the attempt limit.
- * 17820: a delayed message whose task was not created gets no wake-up.
- * 1974674881: a redelivery asks for a shorter wait than its stored message has.
- * 1974676413: a copy holds the key when the wait of a batch is to be recorded.
- * 1974677481: a copy waits for the rate in its transaction, which the check must allow.
- * 3259022506: a delayed message that was due after the subscription existed is delivered late.
- * 3259026362: a new subscription receives a late duplicate, but not the message after it.
- * 1798392218866: the outbox marks are late too. 679830524: the dead letter of a stream message
- * cannot be published after its last attempt.
- * 679834301: a pull pauses and resumes while a batch of one ordering key is in transit.
- * 679834109, 679834169, 1798392212406: a late lease renewal fails the commit of a failure or a
- * retry.
- * 1798392226782: an outdated resume shortens a back-off, which the check must allow.
- * 1798393200426: so does a failure in a process that lost its lease while frozen.
- * 1798393190134: two transactions start the same stream, and the loser's epoch hides the winner's
- * messages from flush. 1639635754: a delayed message is diagnosed between its publish and the
- * update of the ledger.
- * 2100005433: a process loses its stream while it claims the dedup key.
- * 2100016183: a takeover joins the failing handler call of its own process, which counts twice.
- * 2104319180: a transaction outlasts both its claim and the retry of its dead letter, which the
- * check must see.
- * 2322904864: a message crashes one process after another, and no single attempt looks overdue.
- * 5226: an operator resumes a stream while a new subscription joins it.
- * 7000125491, 7000125994: a publisher has cached another topic's counter, which a restore deletes.
- * 7000125981: a message that has been parked for days moves to the name of its origin.
- * 7000126801: a process whose clock is ahead watches for due work from a time in the future.
- * 7000127189: a rolled-back message is parked behind a rolled-back tombstone.
- * 7000128588: a worker has cached the expired cursor of another origin.
- * 7000132337: a new process whose clock is behind numbers its first message in a transaction.
- * 7000250961: a group for two topics loses the race for a new stream.
- * 7000252254: a relay repeats a publish after the cursor has expired, which the check must allow.
- * 7000255625: a restore replaces a head whose key is done, although its cursor has not moved.
- * 7000501651: a commit is retried across a restore, and begins an epoch after its own timestamp.
- * 7000502175: a frozen relay marks an entry after a wipe, when its key has been numbered again.
- * 2005446: `close` gives up on a handler, which the check of the diagnosis must count as a failure.
- * 2009416: an operator moves a stream back to before a dead letter, which the check must allow.
- * 2015523, 2017351: a suspect's start is recorded, but its handler does not run.
- * 7000506718: a wipe frees a stream's name while a message moves to the name of its topic.
- * 1005768: a message crashes its process directly after a suspect's last attempt.
- * 1013036: the transaction of a batch that `close` has started conflicts.
- * 1015416: every sweep of a stream crashes its process.
- * 1017364: a message crashes a stream's batch and then a run of its own, which the check must allow.
- * 6000000504: the copy of a conflict is from an earlier failure of its message.
- * 8000000462: crashes block a stream, which an operator then skips.
- * 8000004371: a worker that was frozen during a replay runs the first message of a stream.
- * 8000000842: a forced removal cannot look up a subscription that was paused and deleted.
- * 8000001744: an idle receiver's last read of the pause has failed.
- * 3998420613: the rest of an expired batch arrives between the redelivered messages of its key.
- * 7999605818: two origins are blocked at one position, which the operator must tell apart.
- * 8000003020: a command's wake-up removes the parked copy of a message that it has republished.
- * 8074318743: a frozen worker acts on a replay that was killed and repeated.
- * 594550369: a lease renewal finds the stream taken while the dedup key is being claimed.
- * 594553564, 594554165: a process that cannot look up its subscription leaves a retry to Pub/Sub,
- * which the check must allow.
- * 7171847596: a delayed message is due before a subscription is created, and released afterwards.
- * 8307014370: a consumer is removed while its only worker is frozen before its first write.
- * 2456108372: `close` abandons a handler and nacks its push, which uses an attempt.
- * 4705: a worker that cannot look up its subscription stores a duplicate for 30 days.
- * 7000000707: a wipe removes a ledger entry between its claim and the publish of its message.
- * 7000001955: a rescheduled message reaches a new subscription late, which the check must allow.
- * 9516: `close` runs out of time while a result cannot be written, which the check must allow.
- * 6000002075: a replay has parked a message whose dead letter is then discarded.
- * 6000001638: the dead-letter policy forwards a replayed copy of an erased message.
- * 6000001338: one dead letter of a key is outdated, and another is not.
- * 8000962579: a message is published under a discarded key just before a replay.
- * 6000091677: a replay runs a redriven copy while the dead letter of its original is retried.
- * 6000091594: a redrive is killed after it has given a message a new sequence number.
- * 6000091555, 732578: the message of an open dead letter runs again while it is diagnosed.
- * 2830888519: the stored copy of a dead letter's message is still backing off when all work is done.
- * 6353860956: the worker of a dead letter's retry dies, and a replay then handles the message.
- * 6000002674: a redriven message arrives together with a duplicate from a cancelled replay.
- * 6383445233: a skip ends the search of a replay for the first message of a stream, and must warn.
- * 6000114651: a worker cannot record the last failure of a message, which is then discarded.
- * 6000114632: a copy stores a dead letter again just after its discard, and the operator retries it.
- * 916299: a forced skip takes a stream whose transaction then begins its next message.
- * 917099: a process is frozen at its start until all work is done.
- * 6000118647: a conflict is accepted during a replay, which is cancelled before its copy arrives.
- * 6000118695: a redrive holds a dead letter and gives it back while a slow retry reads it.
- * 6000119969: the dead-letter policy forwards a message that a redrive has renumbered.
- * 6000122559: a redriven message follows a skipped number, and arrives before the replayed messages.
- * 6000123565: a frozen worker stores a dead letter after another worker has handled its message.
- * 9263084413: pushes time out in the queue for the only slot, and each finds its stream's parked head.
- * 9000057954: a window holds three messages of each of four streams, which run in order of arrival.
- * 9240058138: Pub/Sub's back-off grows while a worker that holds healthy messages is killed five times.
- * 9240058164: a stream that has failed before runs again after a kill, in the only slot.
- * 7960233124: a frozen publisher derives the origin of its counter from the epoch.
- * 7300000118: an operator skips a number before a rolled-back message, which the check must allow.
- * 7010425663: a frozen publisher repeats its call after a cancellation, which the check must allow.
- * 7013200473: a commit is in transit during a restore, which the check must allow.
- * 9003300111: a batch's message is claimed just before an outage, which the check must allow.
- * 52800492: Pub/Sub loses the nack of a service that nothing wakes.
- * 6480116619: a worker stores a dead letter again just after a redrive has closed it.
- * 6000001271, 6000001501: a duplicate stores a conflict again while or after a redrive accepts it.
- * 6000002204: a worker freezes between its handler and its dedup record until a replay has begun.
- * 6000003068: a replay takes a stream from a skip, whose dead letter is then retried.
- * 6000002980: a skip fails after it has stored its dead letter, which is then discarded.
- * 63100210: a subscription is registered only after a very late message was published to it.
- * 63102756: a receiver without ticks closes between two parked messages.
- * 9003943773: batches share one connection, and all their calls are taken while a retry hangs.
- * 63101970: each delivery of a message goes to a frozen worker, which the check must allow.
- * 10001971898: a message of a slow replay is first published after the request.
- * 9000000007: a worker is killed before it can store a message, which the check must allow.
- * 684: a tick must release a delayed message after a receiver has stopped the timers.
- * 7000000748: a restore erases a delayed message before it has a task, which the check must allow.
- * 6000000003: another command changes the order of a retry, which the check must allow.
+ * Seeds that once failed, each with the situation that it had then. "(allowed)" means that the
+ * product was right, and that the check must accept the situation.
  */
-const rare = [
-  684, 7_000_000_748, 6_000_000_003, 9_000_000_007, 6_000_001_271, 6_000_001_501, 6_000_002_204,
-  6_000_003_068, 6_000_002_980, 9_240_058_138, 9_240_058_164, 7_960_233_124, 6_480_116_619,
-  9_000_057_954, 9_263_084_413, 6_000_122_559, 6_000_123_565, 6_000_118_647, 6_000_118_695,
-  6_000_119_969, 6_000_114_651, 6_000_114_632, 916_299, 917_099, 6_383_445_233, 6_000_002_674,
-  6_353_860_956, 2_830_888_519, 6_000_091_677, 6_000_091_594, 6_000_091_555, 732_578, 8_000_962_579,
-  6_000_002_075, 6_000_001_638, 6_000_001_338, 9_516, 7_000_000_707, 7_000_001_955, 664, 4_705,
-  5_226, 9_171, 15_553, 17_820, 24_489, 504_065, 1_005_768, 1_013_036, 1_015_416, 1_017_364,
-  679_830_524, 679_834_109, 679_834_169, 679_834_301, 1_639_635_754, 1_974_674_881, 1_974_676_413,
-  1_974_677_481, 2_100_005_433, 2_100_016_183, 2_104_319_180, 2_322_904_864, 3_259_022_506,
-  3_259_026_362, 1_798_392_212_406, 1_798_392_218_866, 1_798_392_226_782, 1_798_393_190_134,
-  1_798_393_200_426, 7_000_125_491, 7_000_125_981, 7_000_125_994, 7_000_126_801, 7_000_127_189,
-  7_000_128_588, 7_000_132_337, 7_000_250_961, 7_000_252_254, 7_000_255_625, 7_000_501_651,
-  7_000_502_175, 2_005_446, 2_009_416, 7_000_506_718, 2_015_523, 2_017_351, 6_000_000_504,
-  8_000_000_462, 8_000_004_371, 8_000_000_842, 8_000_001_744, 8_000_003_020, 3_998_420_613,
-  7_999_605_818, 8_074_318_743, 594_550_369, 594_553_564, 594_554_165, 7_171_847_596, 8_307_014_370,
-  2_456_108_372, 7_300_000_118, 7_013_200_473, 9_003_300_111, 52_800_492, 7_010_425_663, 63_100_210,
-  63_102_756, 9_003_943_773, 63_101_970, 10_001_971_898, 85_302_612, 7_021_325_132, 85_300_927,
-  85_301_771, 85_302_066, 85_302_368, 7_021_325_169, 6_000_000_131, 7_000_001_235, 5_396, 6_396,
-  91_402_978, 91_401_188, 8_011_425_160, 6_011_425_180,
+const rare: readonly (readonly [seed: number, title: string])[] = [
+  [664, 'a stalled publish restores a cancelled message'],
+  [684, 'a tick must release a delayed message after a receiver has stopped the timers'],
+  [4_705, 'a worker that cannot look up its subscription stores a duplicate for 30 days'],
+  [5_226, 'an operator resumes a stream while a new subscription joins it'],
+  [5_396, 'a wake-up meets SIGTERM'],
+  [6_396, 'a wake-up meets SIGTERM'],
+  [9_171, 'a message follows its own tombstone'],
+  [9_516, '`close` runs out of time while a result cannot be written (allowed)'],
+  [15_553, 'a transaction that has lost its claim runs again beyond the attempt limit'],
+  [17_820, 'a delayed message whose task was not created gets no wake-up'],
+  [24_489, 'a transaction that has lost its claim runs again beyond the attempt limit'],
+  [504_065, 'no description'],
+  [732_578, 'the message of an open dead letter runs again while it is diagnosed'],
+  [916_299, 'a forced skip takes a stream whose transaction then begins its next message'],
+  [917_099, 'a process is frozen at its start until all work is done'],
+  [1_005_768, 'a message crashes its process directly after a suspect’s last attempt'],
+  [1_013_036, 'the transaction of a batch that `close` has started conflicts'],
+  [1_015_416, 'every sweep of a stream crashes its process'],
+  [1_017_364, 'a message crashes a stream’s batch and then a run of its own (allowed)'],
+  [
+    2_005_446,
+    '`close` gives up on a handler, which the check of the diagnosis must count as a failure',
+  ],
+  [2_009_416, 'an operator moves a stream back to before a dead letter (allowed)'],
+  [2_015_523, 'a suspect’s start is recorded, but its handler does not run'],
+  [2_017_351, 'a suspect’s start is recorded, but its handler does not run'],
+  [52_800_492, 'Pub/Sub loses the nack of a service that nothing wakes'],
+  [63_100_210, 'a subscription is registered only after a very late message was published to it'],
+  [63_101_970, 'each delivery of a message goes to a frozen worker (allowed)'],
+  [63_102_756, 'a receiver without ticks closes between two parked messages'],
+  [85_300_927, 'no description'],
+  [85_301_771, 'no description'],
+  [85_302_066, 'no description'],
+  [85_302_368, 'no description'],
+  [85_302_612, 'a delayed message has no task'],
+  [91_401_188, 'a wake-up reaches an instance whose clock is behind (allowed)'],
+  [91_402_978, 'no description'],
+  [594_550_369, 'a lease renewal finds the stream taken while the dedup key is being claimed'],
+  [
+    594_553_564,
+    'a process that cannot look up its subscription leaves a retry to Pub/Sub (allowed)',
+  ],
+  [
+    594_554_165,
+    'a process that cannot look up its subscription leaves a retry to Pub/Sub (allowed)',
+  ],
+  [679_830_524, 'the dead letter of a stream message cannot be published after its last attempt'],
+  [679_834_109, 'a late lease renewal fails the commit of a failure or a retry'],
+  [679_834_169, 'a late lease renewal fails the commit of a failure or a retry'],
+  [679_834_301, 'a pull pauses and resumes while a batch of one ordering key is in transit'],
+  [
+    1_639_635_754,
+    'a delayed message is diagnosed between its publish and the update of the ledger',
+  ],
+  [1_974_674_881, 'a redelivery asks for a shorter wait than its stored message has'],
+  [1_974_676_413, 'a copy holds the key when the wait of a batch is to be recorded'],
+  [1_974_677_481, 'a copy waits for the rate in its transaction (allowed)'],
+  [2_100_005_433, 'a process loses its stream while it claims the dedup key'],
+  [
+    2_100_016_183,
+    'a takeover joins the failing handler call of its own process, which counts twice',
+  ],
+  [
+    2_104_319_180,
+    'a transaction outlasts both its claim and the retry of its dead letter, which the check must see',
+  ],
+  [
+    2_322_904_864,
+    'a message crashes one process after another, and no single attempt looks overdue',
+  ],
+  [2_456_108_372, '`close` abandons a handler and nacks its push, which uses an attempt'],
+  [
+    2_830_888_519,
+    'the stored copy of a dead letter’s message is still backing off when all work is done',
+  ],
+  [
+    3_259_022_506,
+    'a delayed message that was due after the subscription existed is delivered late',
+  ],
+  [3_259_026_362, 'a new subscription receives a late duplicate, but not the message after it'],
+  [
+    3_998_420_613,
+    'the rest of an expired batch arrives between the redelivered messages of its key',
+  ],
+  [6_000_000_003, 'another command changes the order of a retry (allowed)'],
+  [6_000_000_131, 'a retry concerns the message of an accepted conflict'],
+  [6_000_000_504, 'the copy of a conflict is from an earlier failure of its message'],
+  [6_000_001_271, 'a duplicate stores a conflict again while or after a redrive accepts it'],
+  [6_000_001_338, 'one dead letter of a key is outdated, and another is not'],
+  [6_000_001_501, 'a duplicate stores a conflict again while or after a redrive accepts it'],
+  [6_000_001_638, 'the dead-letter policy forwards a replayed copy of an erased message'],
+  [6_000_002_075, 'a replay has parked a message whose dead letter is then discarded'],
+  [
+    6_000_002_204,
+    'a worker freezes between its handler and its dedup record until a replay has begun',
+  ],
+  [6_000_002_674, 'a redriven message arrives together with a duplicate from a cancelled replay'],
+  [6_000_002_980, 'a skip fails after it has stored its dead letter, which is then discarded'],
+  [6_000_003_068, 'a replay takes a stream from a skip, whose dead letter is then retried'],
+  [6_000_091_555, 'the message of an open dead letter runs again while it is diagnosed'],
+  [6_000_091_594, 'a redrive is killed after it has given a message a new sequence number'],
+  [6_000_091_677, 'a replay runs a redriven copy while the dead letter of its original is retried'],
+  [
+    6_000_114_632,
+    'a copy stores a dead letter again just after its discard, and the operator retries it',
+  ],
+  [6_000_114_651, 'a worker cannot record the last failure of a message, which is then discarded'],
+  [
+    6_000_118_647,
+    'a conflict is accepted during a replay, which is cancelled before its copy arrives',
+  ],
+  [6_000_118_695, 'a redrive holds a dead letter and gives it back while a slow retry reads it'],
+  [6_000_119_969, 'the dead-letter policy forwards a message that a redrive has renumbered'],
+  [
+    6_000_122_559,
+    'a redriven message follows a skipped number, and arrives before the replayed messages',
+  ],
+  [
+    6_000_123_565,
+    'a frozen worker stores a dead letter after another worker has handled its message',
+  ],
+  [6_011_425_180, 'a message has several dead letters (allowed)'],
+  [
+    6_353_860_956,
+    'the worker of a dead letter’s retry dies, and a replay then handles the message',
+  ],
+  [
+    6_383_445_233,
+    'a skip ends the search of a replay for the first message of a stream, and must warn',
+  ],
+  [6_480_116_619, 'a worker stores a dead letter again just after a redrive has closed it'],
+  [7_000_000_707, 'a wipe removes a ledger entry between its claim and the publish of its message'],
+  [7_000_000_748, 'a restore erases a delayed message before it has a task (allowed)'],
+  [7_000_001_235, 'no description'],
+  [7_000_001_955, 'a rescheduled message reaches a new subscription late (allowed)'],
+  [7_000_125_491, 'a publisher has cached another topic’s counter, which a restore deletes'],
+  [7_000_125_981, 'a message that has been parked for days moves to the name of its origin'],
+  [7_000_125_994, 'a publisher has cached another topic’s counter, which a restore deletes'],
+  [7_000_126_801, 'a process whose clock is ahead watches for due work from a time in the future'],
+  [7_000_127_189, 'a rolled-back message is parked behind a rolled-back tombstone'],
+  [7_000_128_588, 'a worker has cached the expired cursor of another origin'],
+  [7_000_132_337, 'a new process whose clock is behind numbers its first message in a transaction'],
+  [7_000_250_961, 'a group for two topics loses the race for a new stream'],
+  [7_000_252_254, 'a relay repeats a publish after the cursor has expired (allowed)'],
+  [7_000_255_625, 'a restore replaces a head whose key is done, although its cursor has not moved'],
+  [
+    7_000_501_651,
+    'a commit is retried across a restore, and begins an epoch after its own timestamp',
+  ],
+  [
+    7_000_502_175,
+    'a frozen relay marks an entry after a wipe, when its key has been numbered again',
+  ],
+  [7_000_506_718, 'a wipe frees a stream’s name while a message moves to the name of its topic'],
+  [7_010_425_663, 'a frozen publisher repeats its call after a cancellation (allowed)'],
+  [7_013_200_473, 'a commit is in transit during a restore (allowed)'],
+  [7_021_325_132, 'a delayed message has no task'],
+  [7_021_325_169, 'no description'],
+  [
+    7_171_847_596,
+    'a delayed message is due before a subscription is created, and released afterwards',
+  ],
+  [7_300_000_118, 'an operator skips a number before a rolled-back message (allowed)'],
+  [7_960_233_124, 'a frozen publisher derives the origin of its counter from the epoch'],
+  [7_999_605_818, 'two origins are blocked at one position, which the operator must tell apart'],
+  [8_000_000_462, 'crashes block a stream, which an operator then skips'],
+  [8_000_000_842, 'a forced removal cannot look up a subscription that was paused and deleted'],
+  [8_000_001_744, 'an idle receiver’s last read of the pause has failed'],
+  [
+    8_000_003_020,
+    'a command’s wake-up removes the parked copy of a message that it has republished',
+  ],
+  [8_000_004_371, 'a worker that was frozen during a replay runs the first message of a stream'],
+  [8_000_962_579, 'a message is published under a discarded key just before a replay'],
+  [8_011_425_160, 'a frozen worker records its run after a replay has begun (allowed)'],
+  [8_074_318_743, 'a frozen worker acts on a replay that was killed and repeated'],
+  [8_307_014_370, 'a consumer is removed while its only worker is frozen before its first write'],
+  [9_000_000_007, 'a worker is killed before it can store a message (allowed)'],
+  [
+    9_000_057_954,
+    'a window holds three messages of each of four streams, which run in order of arrival',
+  ],
+  [9_003_300_111, 'a batch’s message is claimed just before an outage (allowed)'],
+  [
+    9_003_943_773,
+    'batches share one connection, and all their calls are taken while a retry hangs',
+  ],
+  [
+    9_240_058_138,
+    'Pub/Sub’s back-off grows while a worker that holds healthy messages is killed five times',
+  ],
+  [9_240_058_164, 'a stream that has failed before runs again after a kill, in the only slot'],
+  [
+    9_263_084_413,
+    'pushes time out in the queue for the only slot, and each finds its stream’s parked head',
+  ],
+  [10_001_971_898, 'a message of a slow replay is first published after the request'],
+  [1_798_392_212_406, 'a late lease renewal fails the commit of a failure or a retry'],
+  [1_798_392_218_866, 'a late duplicate reaches a new subscription, and outbox marks are late too'],
+  [1_798_392_226_782, 'an outdated resume shortens a back-off (allowed)'],
+  [
+    1_798_393_190_134,
+    'two transactions start a stream, and the loser’s epoch hides messages from `flush`',
+  ],
+  [1_798_393_200_426, 'a process that lost its lease in a freeze shortens a back-off (allowed)'],
 ];
 
-test('the seeds that once revealed a fault keep every guarantee', {
-  timeout: 240_000,
-}, async () => {
-  const broken: string[] = [];
-  for (const seed of rare) {
-    const { checks } = await scenarioOf(seed).run(seed);
-    for (const { row, broken: found } of checks)
-      for (const what of found) broken.push(`seed ${seed}: ${row}: ${what}`);
-  }
-  expect(broken).toEqual([]);
+test.each(rare)('seed %i keeps every guarantee: %s', { timeout: 60_000 }, async (seed) => {
+  const { checks } = await scenarioOf(seed).run(seed);
+  expect(checks.flatMap(({ row, broken }) => broken.map((what) => `${row}: ${what}`))).toEqual([]);
 });
 
 test.each([
