@@ -47,7 +47,7 @@ const grant = (role: string, ...resources: string[]): Grant[] =>
   resources.map((on) => ({ role: `roles/${role}`, on }));
 const topics = ['orders', 'letters', 'shop-probe'];
 
-/** The roles listed in docs/internals/tools.md. */
+/** The roles that docs/deploying.md and terraform/README.md list for `doctor --live`. */
 export const documentedGrants: readonly Grant[] = [
   ...grant(
     'datastore.user',
