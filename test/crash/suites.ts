@@ -20,7 +20,7 @@ function countOf(flag: string, text: string): number {
   throw new Error(`--${flag} is "${text}"; it must be a whole number`);
 }
 
-/** `docs/internals/verification.md` describes the flags. */
+/** `README.md` describes the flags. */
 function optionsOf(args: readonly string[]) {
   const { values } = parseArgs({
     args: [...args],

@@ -2,6 +2,14 @@
 /**
  * Runs the examples of the previous release's manual, unchanged, against the current package. The
  * checks come from that release too, because the current ones change with the code.
+ *
+ * The test installs the packed package in a temporary project, runs the examples on the emulator in
+ * production mode, and type-checks them against the built declarations. It fails for a file of
+ * `examples/` that no test ran and that the lists below do not name. It does not cover the manual's
+ * shell commands, or snippets outside `examples/`.
+ *
+ * A failure is a break, so fix it. If users gain from the change, put its upgrade step into the
+ * changelog, and apply that step to the example in `released-project.ts`.
  */
 
 import { beforeAll, expect, test } from 'vitest';

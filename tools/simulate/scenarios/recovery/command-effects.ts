@@ -140,7 +140,7 @@ const runsAgain: MessageCheck = (outcome, command, id) => {
     return false;
   // A skip may name the sequence number that a redrive assigns afterwards.
   if (excused('skipOfRedrivenNumber', death?.reason === 'skipped')) return false;
-  // "A claim counts without a run if its process dies, or a write of that process fails" (docs/internals/verification.md).
+  // A claim counts without a run if its process dies, or a write of that process fails.
   if (
     death &&
     excused(
@@ -192,8 +192,8 @@ const staysRemoved: MessageCheck = (outcome, command, id) => {
       !outcome.machines.some((machine) => mayNotHaveKnown({ machine, beganAtMs: death.atMs })) &&
       `${id} became a dead letter again at ${death.atMs} ms`
     );
-  // A copy that arrives before the command is in effect stores the dead letter again. "A later
-  // command can overrule it" (docs/internals/verification.md) by retrying that dead letter.
+  // A copy that arrives before the command is in effect stores the dead letter again. A later
+  // command can overrule it by retrying that dead letter.
   const { atMs: untilMs = never } =
     about(outcome.letters, id).find(
       ({ state, atMs }) => ['retrying', 'held'].includes(state) && atMs > command.endedAtMs,
