@@ -19,7 +19,6 @@ import {
   refusal,
   snapshotAnswer,
   targetAnswer,
-  targetAnswerAt,
 } from './listen-answers.ts';
 import { checkDatabase, checkDocument, checkParent, type FieldPath } from './paths.ts';
 import type { StructuredQuery } from './structured-query.ts';
@@ -54,14 +53,6 @@ type Target = {
 };
 type ListenCall = ServerDuplexStream<ListenRequest, ListenAnswer>;
 
-export type Listens = {
-  open(call: ListenCall): void;
-  /** The document names or the collection path that each open listener watches. */
-  targets(): string[];
-  /** Ends every stream with UNAVAILABLE. */
-  end(): void;
-};
-
 export type ListenParts = {
   readonly databases: Databases;
   readonly calls: CallParts;
@@ -77,15 +68,17 @@ const rpc = 'Firestore.Listen';
  */
 const heartbeatMs = 45_000;
 
-export function createListens(parts: ListenParts): Listens {
+export function createListens(parts: ListenParts) {
   const streams = new Set<ListenStream>();
   return {
-    open(call) {
+    open(call: ListenCall): void {
       const stream = openStream(call, parts, () => streams.delete(stream));
       streams.add(stream);
     },
-    targets: () => [...streams].flatMap((stream) => stream.targets()),
-    end() {
+    /** The document names or the collection path that each open listener watches. */
+    targets: (): string[] => [...streams].flatMap((stream) => stream.targets()),
+    /** Ends every stream with UNAVAILABLE. */
+    end(): void {
       for (const { fail } of [...streams])
         fail(new RpcError(status.UNAVAILABLE, 'the stream was closed'));
     },
@@ -186,9 +179,9 @@ function openStream(
         targetAnswer('ADD', targetId),
         // A resumed target gets the full result instead of a diff. That is correct whatever the
         // client missed, and needs no history.
-        ...(asked.resumeType ? [targetAnswerAt('RESET', targetId, readTime)] : []),
+        ...(asked.resumeType ? [targetAnswer('RESET', targetId, readTime)] : []),
         ...changeAnswers(first, shown),
-        targetAnswerAt('CURRENT', targetId, readTime),
+        targetAnswer('CURRENT', targetId, readTime),
         snapshotAnswer(readTime),
         ...(asked.once ? [targetAnswer('REMOVE', targetId)] : []),
       ]);
@@ -201,14 +194,9 @@ function openStream(
     }
   };
   const remove = (targetId: number) => {
-    if (targets.delete(targetId)) send([targetAnswer('REMOVE', targetId)]);
-    else
-      send([
-        refusal(
-          targetId,
-          invalidArgument(`remove_target is ${targetId}; this stream has no such target`),
-        ),
-      ]);
+    if (targets.delete(targetId)) return send([targetAnswer('REMOVE', targetId)]);
+    const error = invalidArgument(`remove_target is ${targetId}; this stream has no such target`);
+    send([refusal(targetId, error)]);
   };
   const take = async ({ database: name, targetChange, addTarget, removeTarget }: ListenRequest) => {
     if (!isOpen) return;

@@ -1,12 +1,11 @@
 import { alreadyExists, invalidArgument, notFound, type RpcError } from '../core/grpc.ts';
 
+type Kind = 'topics' | 'subscriptions' | 'snapshots' | 'schemas';
+
 const id = /^(?!goog)[A-Za-z][\w.~+%-]{2,254}$/;
 
 /** Validates a resource name such as `projects/P/topics/T`. */
-export function checkName(
-  kind: 'topics' | 'subscriptions' | 'snapshots' | 'schemas',
-  name: string,
-): string {
+export function checkName(kind: Kind, name: string): string {
   const [projects, project, kindGiven, resource, ...rest] = name.split('/');
   if (
     projects !== 'projects' ||
@@ -41,6 +40,17 @@ export const taken = (kind: string, name: string): RpcError =>
   alreadyExists(
     `Resource already exists in the project (resource=${idOf(name)}). The ${kind} ${name} exists`,
   );
+
+/** @throws INVALID_ARGUMENT for a malformed name; NOT_FOUND */
+export function findIn<Resource>(
+  resources: ReadonlyMap<string, Resource>,
+  kind: Kind,
+  name: string,
+): Resource {
+  const found = resources.get(checkName(kind, name));
+  if (!found) throw missing(kind.slice(0, -1), name);
+  return found;
+}
 
 export type Mask = { readonly updateMask: { readonly paths: readonly string[] } | null };
 
