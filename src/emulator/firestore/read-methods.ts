@@ -1,3 +1,4 @@
+import type * as grpc from '@grpc/grpc-js';
 import { type CallParts, notFound, unaryMethods } from '../core/grpc.ts';
 import type { Paging } from '../core/paging.ts';
 import { type Mask, masked } from './answers.ts';
@@ -16,7 +17,11 @@ import { type CountReads, collectionIdOf } from './usage.ts';
 import { referenceOf } from './values.ts';
 
 /** @param counted receives the document reads of each call, as production bills them */
-export function readMethods(databases: Databases, parts: CallParts, counted: CountReads) {
+export function readMethods(
+  databases: Databases,
+  parts: CallParts,
+  counted: CountReads,
+): grpc.UntypedServiceImplementation {
   const unary = unaryMethods('Firestore', parts, {
     GetDocument(request: Consistency & { name: string; mask: Mask | null }) {
       const databaseName = databaseOf(request.name);

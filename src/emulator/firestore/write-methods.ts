@@ -1,4 +1,5 @@
 import { randomBytes } from 'node:crypto';
+import type * as grpc from '@grpc/grpc-js';
 import { type CallParts, invalidArgument, RpcError, unaryMethods } from '../core/grpc.ts';
 import { type Mask, masked } from './answers.ts';
 import type { Database, TransactionOptions } from './database.ts';
@@ -23,7 +24,10 @@ type UpdateRequest = {
 };
 type DeleteRequest = { readonly name: string; readonly currentDocument: Precondition | null };
 
-export function writeMethods(databases: Databases, parts: CallParts) {
+export function writeMethods(
+  databases: Databases,
+  parts: CallParts,
+): grpc.UntypedServiceImplementation {
   /** Commits one write, and returns the resulting document. */
   const writeOne = async (
     write: Sent & Pick<Write, 'updateMask' | 'currentDocument'>,
