@@ -10,14 +10,7 @@ import type { SlotSharing } from '../core/slot-sharing.ts';
  * No cycle of waits can form. A push never waits for a hold, and stored work waits for one without
  * its concurrency slot and before it claims its message. `briefly` waits only for store calls.
  */
-export type BodyMemory = {
-  /** How much all streams together may prefetch of smaller parked messages. */
-  readonly aheadBytes: number;
-  /** For work that keeps a body while a handler runs. */
-  hold(): BodyHold;
-  /** Runs store calls that load this many bytes, once there is room. They must not take a hold. */
-  briefly<T>(bytes: number, calls: () => Promise<T>): Promise<T>;
-};
+export type BodyMemory = ReturnType<typeof createBodyMemory>;
 
 /** What a stored message needs before it is claimed. */
 export interface MessageNeeds {
@@ -27,37 +20,20 @@ export interface MessageNeeds {
 }
 
 /** The room for one body at a time. A small body needs none, and a single body always fits. */
-export type BodyHold = {
-  /** The size of the largest body that may be loaded now. */
-  allowedBytes(): number;
-  /** Takes the room if it is free, and no other work waits for it. */
-  tryTake(needs: MessageNeeds): boolean;
-  /**
-   * Waits for the room, and leaves the caller's slot to other work meanwhile, or if that waits.
-   * @returns false if the caller must end without starting a handler
-   */
-  take(needs: MessageNeeds, slot: SlotSharing | undefined): Promise<boolean>;
-  release(): void;
-};
+export type BodyHold = ReturnType<BodyMemory['hold']>;
 
 const mediumBytes = 1_000_000;
 
-interface MemoryLimits {
-  /** The reserve that failing messages cannot fill. */
-  readonly firstAttempts: number;
-  readonly largeRetries: number;
-  /** Bodies up to `mediumBytes` have this room, so that they do not wait behind the largest bodies. */
-  readonly medium: number;
-  readonly ahead: number;
-}
-
 /** Loading a body and sending it to a sink takes about ten times its size. */
-const functionLimits: MemoryLimits = {
+const functionLimits = {
+  /** The reserve that failing messages cannot fill. */
   firstAttempts: maxMessageBytes,
   largeRetries: maxMessageBytes,
+  /** Bodies up to `mediumBytes` have this room, so that they do not wait behind the largest bodies. */
   medium: 3_000_000,
   ahead: 16_000_000,
 };
+type MemoryLimits = typeof functionLimits;
 
 /** @param heldBytes what the subscription may hold of deliveries */
 export const subscriptionLimitsOf = (heldBytes: number): MemoryLimits => ({
@@ -75,7 +51,7 @@ function poolsFor({ bodyBytes, isRetry }: MessageNeeds): readonly Pool[] {
   return isRetry ? ['medium'] : ['medium', 'firstAttempts'];
 }
 
-export function createBodyMemory(limits = functionLimits): BodyMemory {
+export function createBodyMemory(limits = functionLimits) {
   const pools = {
     firstAttempts: createByteLimiter(limits.firstAttempts),
     largeRetries: createByteLimiter(limits.largeRetries),
@@ -83,7 +59,7 @@ export function createBodyMemory(limits = functionLimits): BodyMemory {
   };
   const passing = createByteLimiter(maxMessageBytes);
 
-  const hold = (): BodyHold => {
+  const hold = () => {
     const tickets: ByteTicket[] = [];
     let allowedBytes = smallBytes;
     const release = () => {
@@ -105,14 +81,20 @@ export function createBodyMemory(limits = functionLimits): BodyMemory {
         }
       });
     return {
-      allowedBytes: () => allowedBytes,
-      tryTake(needs) {
+      /** The size of the largest body that may be loaded now. */
+      allowedBytes: (): number => allowedBytes,
+      /** Takes the room if it is free, and no other work waits for it. */
+      tryTake(needs: MessageNeeds): boolean {
         const { bodyBytes } = needs;
         if (bodyBytes > allowedBytes) void enter(needs);
         if (bodyBytes > allowedBytes) release();
         return bodyBytes <= allowedBytes;
       },
-      async take(needs, slot) {
+      /**
+       * Waits for the room, and leaves the caller's slot to other work meanwhile, or if that waits.
+       * @returns false if the caller must end without starting a handler
+       */
+      async take(needs: MessageNeeds, slot: SlotSharing | undefined): Promise<boolean> {
         const entered = enter(needs);
         const mayGoOn = needs.bodyBytes <= allowedBytes && !slot?.isWanted();
         const isTaken = mayGoOn || (await slot?.leaveUntil?.(entered)) === true;
@@ -124,9 +106,12 @@ export function createBodyMemory(limits = functionLimits): BodyMemory {
   };
 
   return {
+    /** How much all streams together may prefetch of smaller parked messages. */
     aheadBytes: limits.ahead,
+    /** For work that keeps a body while a handler runs. */
     hold,
-    async briefly(bytes, calls) {
+    /** Runs store calls that load this many bytes, once there is room. They must not take a hold. */
+    async briefly<T>(bytes: number, calls: () => Promise<T>): Promise<T> {
       const leave = await new Promise<() => void>((resolve) => passing.enter(bytes, resolve));
       return calls().finally(leave);
     },

@@ -13,12 +13,7 @@ export interface SharedResource {
 }
 
 /** The streams with a backlog that share a resource. */
-export interface BusyStreams {
-  /** The membership of one stream, which does not count until it joins. */
-  member(): BusyStream;
-  /** How many further streams the resource could serve. */
-  room(): number;
-}
+export type BusyStreams = ReturnType<typeof createBusyStreams>;
 
 export interface BusyStream {
   /** Has no effect on a stream that has joined. */
@@ -47,7 +42,7 @@ const checkEveryMs = 100;
 /** Breaks would slow down a stream that commits more often. */
 const fastCommitMs = 20;
 
-export function createBusyStreams(clock: Clock, resource: SharedResource): BusyStreams {
+export function createBusyStreams(clock: Clock, resource: SharedResource) {
   /** The extra stream uses the resource while another stream reads or commits. */
   const needed = resource.capacity + 1;
   /** Oldest first. */
@@ -85,7 +80,8 @@ export function createBusyStreams(clock: Clock, resource: SharedResource): BusyS
     });
 
   return {
-    member() {
+    /** The membership of one stream, which does not count until it joins. */
+    member(): BusyStream {
       const stream: BusyStream = {
         join: () => void members.add(stream),
         leave: () => leave(stream),
@@ -95,7 +91,8 @@ export function createBusyStreams(clock: Clock, resource: SharedResource): BusyS
       };
       return stream;
     },
-    room: () => (resource.hasWaiters() ? 0 : Math.max(needed - members.size, 0)),
+    /** How many further streams the resource could serve. */
+    room: (): number => (resource.hasWaiters() ? 0 : Math.max(needed - members.size, 0)),
   };
 }
 

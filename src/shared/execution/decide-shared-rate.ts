@@ -20,15 +20,12 @@ export const lateStartMs = 800;
 /** By this much a worker may misjudge the database's clock without paying for it. */
 const uncertainMs = 150;
 
-/** What a worker has done with its starts since it last reserved some. */
-export interface Demand {
+export interface ReservationFacts {
+  /** With `expired`: what the worker has done with its starts since it last reserved some. */
   readonly used: number;
   readonly expired: number;
   /** How many calls wait for a start now. */
   readonly waiting: number;
-}
-
-export interface ReservationFacts extends Demand {
   readonly perSecond: number;
   readonly record: RateRecord;
   /** The database's time at the read. */
@@ -39,18 +36,12 @@ export interface ReservationFacts extends Demand {
   readonly writeMs: number;
 }
 
-export interface Reservation {
-  readonly count: number;
-  /** The time from the answer to the read until the first start. */
-  readonly inMs: number;
-  readonly freeAtMs: number;
-}
-
 /**
  * A worker that is alone, and has used its last starts, takes a second of them. Otherwise it takes
  * what it is likely to use, and less the more is reserved already, so that turns stay short.
+ * @returns with `inMs`, the time from the answer to the read until the first start
  */
-export function decideReservation(facts: ReservationFacts): Reservation {
+export function decideReservation(facts: ReservationFacts) {
   const { perSecond, record, nowMs, used, expired, waiting, readMs, writeMs } = facts;
   // The database's clock may have been set back.
   // Protection: a worker reserves its starts after those of the others.

@@ -4,28 +4,8 @@ import type { Log, System } from '../core/ports.ts';
 import { refuseUnreadable } from '../core/records.ts';
 import { decideReservation, lateStartMs, type RateRecord } from './decide-shared-rate.ts';
 
-/** The starts that a worker has reserved, as one step of its admission uses them. */
-export interface ReservedStarts {
-  /** The time until the next start; infinite if there is none. */
-  leftMs(): number;
-  take(): void;
-  /**
-   * Reserves further starts if these are about to run out.
-   * @returns when to call again; infinite if the listener will be called, or a start comes first
-   */
-  ask(waiting: number): number;
-}
-
 /** A worker's part in the rate of a whole subscription. */
-export interface SharedRate {
-  /** How many starts the last write has reserved. */
-  lastCount(): number;
-  /**
-   * @param leadMs each start is given this much earlier, to a step that comes before the call
-   * @param onReserved called when a write has ended
-   */
-  startsFor(leadMs: number, onReserved: () => void): ReservedStarts;
-}
+export type SharedRate = ReturnType<typeof createSharedRate>;
 
 export interface SharedRateParts {
   /** Its full name. */
@@ -46,7 +26,7 @@ const writeEveryMs = 900;
 const askAheadMs = 250;
 const manyConflicts = 20;
 
-export function createSharedRate(parts: SharedRateParts): SharedRate {
+export function createSharedRate(parts: SharedRateParts) {
   const { perSecond, system, storeTimeoutMs, log, subscription } = parts;
   const { clock } = system;
   const accessor = rateRecordOf(subscription);
@@ -116,22 +96,33 @@ export function createSharedRate(parts: SharedRateParts): SharedRate {
   };
 
   return {
-    lastCount: () => lastCount,
-    startsFor(leadMs, onReserved) {
+    /** How many starts the last write has reserved. */
+    lastCount: (): number => lastCount,
+    /**
+     * The starts that the worker has reserved, as one step of its admission uses them.
+     * @param leadMs each start is given this much earlier, to a step that comes before the call
+     * @param onReserved called when a write has ended
+     */
+    startsFor(leadMs: number, onReserved: () => void) {
       const times: number[] = [];
       steps.push({ times, leadMs, onReserved });
       const isCall = leadMs === 0;
       return {
-        leftMs() {
+        /** The time until the next start; infinite if there is none. */
+        leftMs(): number {
           const expired = dropExpired(times);
           if (isCall) usage.expired += expired;
           return Math.max((times[0] ?? Number.POSITIVE_INFINITY) - clock.monotonicMs(), 0);
         },
-        take() {
+        take(): void {
           times.shift();
           if (isCall) usage.used += 1;
         },
-        ask(waiting) {
+        /**
+         * Reserves further starts if these are about to run out.
+         * @returns when to call again; infinite if the listener will be called, or a start comes first
+         */
+        ask(waiting: number): number {
           const nowMs = clock.monotonicMs();
           const leftMs = Math.max((times.length * 1_000) / perSecond, (times.at(-1) ?? 0) - nowMs);
           if (times.length > 0 && leftMs > Math.max(askAheadMs, roundMs))

@@ -10,19 +10,7 @@ import type { PulledDelivery } from './pull-client.ts';
 type Aside = 'waiting' | 'briefly';
 
 /** The one count of the deliveries that a pull holds, from their receipt until their ack or nack. */
-export interface Held {
-  readonly all: Unacked;
-  /** How many of them are set aside. */
-  withoutSlot(): number;
-  /** @param onChange called with its size now, and with the negative size when it is removed */
-  add(delivery: PulledDelivery, onChange: (change: Unacked) => void): void;
-  remove(delivery: PulledDelivery): void;
-  /** @param aside `undefined` if the delivery has a slot again, or queues for one */
-  setAside(delivery: PulledDelivery, aside: Aside | undefined): void;
-  /** Whether the delivery may wait, and still leave room for other messages to arrive. */
-  hasRoom(delivery: PulledDelivery): boolean;
-  has(isSought: (message: Message) => boolean): boolean;
-}
+export type Held = ReturnType<typeof createHeld>;
 
 interface Entry {
   readonly bytes: number;
@@ -36,7 +24,7 @@ export function addTo(sum: { messages: number; bytes: number }, change: Unacked)
 }
 
 /** @param most what the pull may hold */
-export function createHeld(most: Unacked): Held {
+export function createHeld(most: Unacked) {
   const entries = new Map<PulledDelivery, Entry>();
   const all = { messages: 0, bytes: 0 };
   const sums = { waiting: { ...all }, briefly: { ...all } };
@@ -46,7 +34,7 @@ export function createHeld(most: Unacked): Held {
     addTo(all, change);
     onChange(change);
   };
-  const setAside: Held['setAside'] = (delivery, aside) => {
+  const setAside = (delivery: PulledDelivery, aside: Aside | undefined): void => {
     const entry = entries.get(delivery);
     if (!entry) return;
     if (entry.aside) addTo(sums[entry.aside], { messages: -1, bytes: -entry.bytes });
@@ -55,22 +43,27 @@ export function createHeld(most: Unacked): Held {
   };
 
   return {
-    all,
-    withoutSlot: () => sums.waiting.messages + sums.briefly.messages,
-    add(delivery, onChange) {
+    all: all as Unacked,
+    /** How many of them are set aside. */
+    withoutSlot: (): number => sums.waiting.messages + sums.briefly.messages,
+    /** @param onChange called with its size now, and with the negative size when it is removed */
+    add(delivery: PulledDelivery, onChange: (change: Unacked) => void): void {
       const entry = { bytes: sizeOf(delivery.message), onChange, aside: undefined };
       entries.set(delivery, entry);
       count(entry, 1);
     },
-    remove(delivery) {
+    remove(delivery: PulledDelivery): void {
       setAside(delivery, undefined);
       const entry = entries.get(delivery);
       entries.delete(delivery);
       if (entry) count(entry, -1);
     },
+    /** @param aside `undefined` if the delivery has a slot again, or queues for one */
     setAside,
-    has: (isSought) => [...entries.keys()].some(({ message }) => isSought(message)),
-    hasRoom(delivery) {
+    has: (isSought: (message: Message) => boolean): boolean =>
+      [...entries.keys()].some(({ message }) => isSought(message)),
+    /** Whether the delivery may wait, and still leave room for other messages to arrive. */
+    hasRoom(delivery: PulledDelivery): boolean {
       const entry = entries.get(delivery);
       const wanted = { ...sums.waiting };
       if (entry && entry.aside !== 'waiting') addTo(wanted, { messages: 1, bytes: entry.bytes });

@@ -8,14 +8,6 @@ import type { PulledDelivery } from './pull-client.ts';
 import type { Held } from './pull-held.ts';
 import { noLimit } from './pull-queue.ts';
 
-/** The deliveries that a pull keeps for a while after a nack verdict. They use no concurrency slot. */
-export interface PullHolds {
-  /** Nacks a delivery, now or after a delay, or lets it run again once a lease or outage may have ended. */
-  add(delivery: PulledDelivery, verdict: Extract<Verdict, { kind: 'nack' }>): void;
-  /** Ends every hold now. */
-  release(): void;
-}
-
 interface LeaseWait {
   readonly sinceMs: number;
   /** For how long the delivery may then wait for a slot. */
@@ -29,7 +21,7 @@ interface HoldParts {
   readonly held: Held;
   mayStore(message: Message): boolean;
   nack(delivery: PulledDelivery): void;
-  /** @param limitMs see `PullQueue.add` */
+  /** @param limitMs see `add` in `pull-queue.ts` */
   runAgain(delivery: PulledDelivery, limitMs: number): void;
   onEnd(): void;
 }
@@ -42,7 +34,8 @@ const longestNackDelayMs = 1_000;
 /** In an outage, each run can occupy a slot until the database's timeout. */
 const outageCheckMs = 30_000;
 
-export function createPullHolds(parts: HoldParts): PullHolds {
+/** The deliveries that a pull keeps for a while after a nack verdict. They use no concurrency slot. */
+export function createPullHolds(parts: HoldParts) {
   const { system, waitsInMemory, held } = parts;
   const { clock } = system;
   const holds = new Set<() => void>();
@@ -90,7 +83,8 @@ export function createPullHolds(parts: HoldParts): PullHolds {
   };
 
   return {
-    add(delivery, verdict) {
+    /** Nacks a delivery, now or after a delay, or lets it run again once a lease or outage may have ended. */
+    add(delivery: PulledDelivery, verdict: Extract<Verdict, { kind: 'nack' }>) {
       // Protection: a delivery that meets a lease waits in memory.
       const isKept = keep(delivery, verdict);
       if (isKept) return;
@@ -100,7 +94,8 @@ export function createPullHolds(parts: HoldParts): PullHolds {
       held.setAside(delivery, 'briefly');
       hold(delayMs, () => parts.nack(delivery));
     },
-    release() {
+    /** Ends every hold now. */
+    release(): void {
       for (const end of holds) end();
     },
   };

@@ -5,19 +5,6 @@ import type { Clock } from '../../core/ports.ts';
 import { chargedWaitLeftMs, crowdsOutOthers } from '../../execution/decide-slots.ts';
 import type { PulledDelivery } from './pull-client.ts';
 
-/** The deliveries of a pull that wait for their first concurrency slot. */
-export interface PullQueue {
-  /**
-   * @param limitMs a delivery that has used an attempt is stored after waiting this long. By default
-   * the time counts from its receipt
-   */
-  add(delivery: PulledDelivery, limitMs?: number): void;
-  /** Its redelivery then runs within the share of retries. */
-  noteFailure(message: Message): void;
-  /** See `SlotSharing.isCrowded`. */
-  isCrowded(message: Message): boolean;
-}
-
 interface QueueParts {
   readonly clock: Clock;
   /** Whether a message can be stored without a slot. */
@@ -33,7 +20,8 @@ export const noLimit = Number.POSITIVE_INFINITY;
 
 const rememberedFailures = 10_000;
 
-export function createPullQueue(parts: QueueParts): PullQueue {
+/** The deliveries of a pull that wait for their first concurrency slot. */
+export function createPullQueue(parts: QueueParts) {
   const { clock, mayStore, skipsQueue, onEnd } = parts;
   const failed = new BoundedCache<string, true>(rememberedFailures);
   const byStream = new Map<string, number>();
@@ -49,7 +37,11 @@ export function createPullQueue(parts: QueueParts): PullQueue {
   };
 
   return {
-    add(delivery, limitMs = chargedWaitLeftMs(delivery.context.heldMs?.() ?? 0)) {
+    /**
+     * @param limitMs a delivery that has used an attempt is stored after waiting this long. By default
+     * the time counts from its receipt
+     */
+    add(delivery: PulledDelivery, limitMs = chargedWaitLeftMs(delivery.context.heldMs?.() ?? 0)) {
       const { message, slot, context } = delivery;
       const hasFailed = failed.delete(message.messageId);
       if (!hasFailed && !isCharged(message) && skipsQueue(delivery))
@@ -75,8 +67,10 @@ export function createPullQueue(parts: QueueParts): PullQueue {
         end(delivery, extendContext(context, { hasNoSlot: true }));
       });
     },
-    noteFailure: ({ messageId }) => void failed.set(messageId, true),
-    isCrowded: ({ attributes }) =>
+    /** Its redelivery then runs within the share of retries. */
+    noteFailure: ({ messageId }: Message): void => void failed.set(messageId, true),
+    /** See `SlotSharing.isCrowded`. */
+    isCrowded: ({ attributes }: Message): boolean =>
       crowdsOutOthers(byStream.get(attributes[attribute.stream] ?? '') ?? 0, size),
   };
 }

@@ -5,18 +5,6 @@ import type { Clock } from '../../core/ports.ts';
 import type { PulledDelivery } from './pull-client.ts';
 import type { Held } from './pull-held.ts';
 
-/** The deliveries that released their concurrency slots to wait for their turn in a stream, or to be parked. */
-export interface ReleasedSlots {
-  of(delivery: PulledDelivery): ReleasableSlot;
-  /** Whether the message is numbered, and belongs to a stream whose backlog is widening the flow control. */
-  isInBacklog(message: Message): boolean;
-  /** Called when a delivery has ended. */
-  forget(delivery: PulledDelivery): void;
-  /** Aborts these deliveries, whose handlers have not started. */
-  close(why: Error): void;
-  reopen(): void;
-}
-
 interface ReleasedSlotParts {
   readonly clock: Clock;
   readonly concurrency: number;
@@ -29,7 +17,8 @@ interface ReleasedSlotParts {
 const backlogMs = 6_000;
 const rememberedBacklogs = 2_000;
 
-export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
+/** The deliveries that released their concurrency slots to wait for their turn in a stream, or to be parked. */
+export function createReleasedSlots(parts: ReleasedSlotParts) {
   const { clock, concurrency, held, fillSlots } = parts;
   const backlogsUntilMs = new BoundedCache<string, number>(rememberedBacklogs);
   const released = new Set<PulledDelivery>();
@@ -68,7 +57,7 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
     });
 
   return {
-    of(delivery) {
+    of(delivery: PulledDelivery): ReleasableSlot {
       const { slot } = delivery;
       return {
         hasLeft: released.has(delivery),
@@ -82,16 +71,19 @@ export function createReleasedSlots(parts: ReleasedSlotParts): ReleasedSlots {
         back: () => regain(delivery),
       };
     },
-    isInBacklog(message) {
+    /** Whether the message is numbered, and belongs to a stream whose backlog is widening the flow control. */
+    isInBacklog(message: Message): boolean {
       const stream = validSequenceRefOf(message)?.stream;
       return stream !== undefined && clock.monotonicMs() < (backlogsUntilMs.get(stream) ?? 0);
     },
+    /** Called when a delivery has ended. */
     forget,
-    close(why) {
+    /** Aborts these deliveries, whose handlers have not started. */
+    close(why: Error): void {
       closedBy = why;
       for (const delivery of released) delivery.stop(why);
     },
-    reopen() {
+    reopen(): void {
       closedBy = undefined;
     },
   };

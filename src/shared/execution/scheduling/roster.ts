@@ -31,30 +31,7 @@ type RosterStore = Pick<SharedRecordParts, 'leases' | 'watchLease'>;
  * A process's view of the record that lists the members of every duty. All its runners share one
  * listener, and their changes share writes.
  */
-export interface Roster {
-  /**
-   * Follows a duty, and calls `onChange` whenever it may have changed.
-   * @param name the same in all processes that can run the same records
-   */
-  join(name: readonly string[], onChange: () => void): Membership;
-  /** Only such a process becomes an owner by starting. Any other may be a script that soon exits. */
-  markLongLived(): void;
-  isLongLived(): boolean;
-}
-
-/** One runner's part in a duty. */
-interface Membership {
-  /** The ids of the duty and of this member. */
-  readonly own: { readonly id: string; readonly member: string };
-  /** `undefined` while it is unknown. */
-  duty(): Duty | undefined;
-  /**
-   * Sends no request for a change that does not apply to the known duty.
-   * @returns whether the record has the change, or does not need it
-   */
-  change(change: DutyChange): Promise<boolean>;
-  leave(): Promise<void>;
-}
+export type Roster = ReturnType<typeof createRoster>;
 
 /** The subscriptions that a process starts within this time share a write. It doubles with each write. */
 const gatherMs = 200;
@@ -69,7 +46,7 @@ export function createRoster(
   open: () => Promise<RosterStore | undefined>,
   system: System,
   log: Log,
-): Roster {
+) {
   const { clock } = system;
   const observers = new Set<() => void>();
   let processId: string | undefined;
@@ -150,13 +127,19 @@ export function createRoster(
   };
 
   return {
+    /** Only such a process becomes an owner by starting. Any other may be a script that soon exits. */
     markLongLived(): void {
       if (isLongLived) return;
       isLongLived = true;
       notify();
     },
-    isLongLived: () => isLongLived,
+    isLongLived: (): boolean => isLongLived,
 
+    /**
+     * Follows a duty, and calls `onChange` whenever it may have changed.
+     * @param name the same in all processes that can run the same records
+     * @returns one runner's part in the duty
+     */
     join(name: readonly string[], onChange: () => void) {
       const id = hash(JSON.stringify(name)).slice(0, 12);
       const own = { id, member: hash(`${ownId()} ${++joined}`).slice(0, 8) };
@@ -164,8 +147,14 @@ export function createRoster(
       observers.add(onChange);
       watch().catch(logFailure(log, 'debug', 'roster not opened'));
       return {
+        /** The ids of the duty and of this member. */
         own,
+        /** `undefined` while it is unknown. */
         duty,
+        /**
+         * Sends no request for a change that does not apply to the known duty.
+         * @returns whether the record has the change, or does not need it
+         */
         async change(change: DutyChange): Promise<boolean> {
           const current = duty();
           return current && decideChange(current, change) ? submit(change) : true;

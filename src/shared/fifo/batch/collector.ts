@@ -3,29 +3,6 @@ import { retryPauseMs, retrySlotsOf } from '../../execution/decide-slots.ts';
 import { candidatesOf, decideBatch, type Sortable } from './decide.ts';
 import type { BatchLimits } from './options.ts';
 
-type Collector<Entry> = {
-  add(entry: Entry, waitMs: number): void;
-  /**
-   * Registers a claim in flight. A batch whose wait has expired still waits for earlier claims.
-   * @returns a function to call when the claim ends
-   */
-  expect(): () => void;
-  /** Ends the wait for a full batch, for the messages of a stream or a message without one. */
-  hurry(lineOrEntry: object): void;
-  /** Removes the waiting messages of a stream, or a waiting message without one, and returns them. */
-  withdraw(lineOrEntry: object): readonly Entry[];
-  /**
-   * Ends the wait of all messages that are here now. Their batches start at once, as far as the
-   * concurrency allows.
-   */
-  flush(): void;
-  isWaiting(entry: Entry): boolean;
-  /** Whether a full batch waits for a call to end. */
-  hasWaitingBatch(): boolean;
-  /** Removes all waiting messages, and returns them. */
-  withdrawAll(): readonly Entry[];
-};
-
 /** `lastClaim`: set when the wait expires, to the last claim that the batch still waits for. */
 type Queued<Entry> = {
   readonly entries: Entry[];
@@ -47,7 +24,7 @@ export function createCollector<Entry extends Sortable>(
   { size, concurrency, capacity = concurrency }: BatchLimits & { readonly capacity?: number },
   clock: Clock,
   handle: (batch: readonly Entry[]) => Promise<void>,
-): Collector<Entry> {
+) {
   /** Keyed by line, or by entry for messages without a line. Oldest first. */
   const queue = new Map<object, Queued<Entry>>();
   const busy = new Set<object>();
@@ -133,13 +110,8 @@ export function createCollector<Entry extends Sortable>(
     start();
   };
 
-  const flush = () => {
-    for (const queued of queue.values()) queued.isDue = true;
-    start();
-  };
-
   return {
-    add(entry, waitMs) {
+    add(entry: Entry, waitMs: number): void {
       const key = keyOf(entry);
       const queued = queue.get(key) ?? {
         entries: [],
@@ -151,7 +123,11 @@ export function createCollector<Entry extends Sortable>(
       waiting += 1;
       if (waiting >= size || entry.isAlone) start();
     },
-    expect() {
+    /**
+     * Registers a claim in flight. A batch whose wait has expired still waits for earlier claims.
+     * @returns a function to call when the claim ends
+     */
+    expect(): () => void {
       const claim = ++claimCount;
       claims.add(claim);
       return () => {
@@ -161,11 +137,22 @@ export function createCollector<Entry extends Sortable>(
         if (claims.delete(claim) && claim === oldest) startSoon();
       };
     },
+    /** Ends the wait for a full batch, for the messages of a stream or a message without one. */
     hurry: endWait,
-    withdraw: (key) => remove(key),
-    isWaiting: (entry) => queue.get(keyOf(entry))?.entries.includes(entry) ?? false,
-    hasWaitingBatch: () => running >= concurrency && waiting >= size,
-    flush,
-    withdrawAll: () => [...queue.keys()].flatMap((key) => remove(key)),
+    /** Removes the waiting messages of a stream, or a waiting message without one, and returns them. */
+    withdraw: (key: object): readonly Entry[] => remove(key),
+    isWaiting: (entry: Entry): boolean => queue.get(keyOf(entry))?.entries.includes(entry) ?? false,
+    /** Whether a full batch waits for a call to end. */
+    hasWaitingBatch: (): boolean => running >= concurrency && waiting >= size,
+    /**
+     * Ends the wait of all messages that are here now. Their batches start at once, as far as the
+     * concurrency allows.
+     */
+    flush(): void {
+      for (const queued of queue.values()) queued.isDue = true;
+      start();
+    },
+    /** Removes all waiting messages, and returns them. */
+    withdrawAll: (): readonly Entry[] => [...queue.keys()].flatMap((key) => remove(key)),
   };
 }

@@ -36,47 +36,9 @@ const checkListenerMs = 60_000;
  * current with a listener. A receiver, which may have no CPU between requests, reads it in a
  * request. After a failed read, `of` gives the last copy.
  */
-export interface FollowedDirectives {
-  /** The directive of a subscription, by its short name. */
-  of(name: string): Directive;
-  /** The coordination records, which include the directives; `undefined` while this process has no database. */
-  collection(): Promise<CoordinationStore | undefined>;
-  /** Reads the record now. It never rejects. */
-  read(): Promise<void>;
-  /**
-   * Reads the record again if the copy is old. Each delivery must call this function.
-   * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
-   */
-  check(): Promise<void> | undefined;
-  /** Whether the last read has failed. */
-  hasFailed(): boolean;
-  /** Whether a read has ever reached a database. */
-  wasRead(): boolean;
-  /** Whether reads have failed or hung for so long that a directive may have taken effect unseen. */
-  isStale(): boolean;
-  /** Keeps the copy current until a long request has ended. No read outlives the request. */
-  during<T>(request: Promise<T>): Promise<T>;
-  /**
-   * Reads the record if the copy is old, or the last read has failed.
-   * @param listenerMs for how long after a read the listener is trusted
-   * @returns `undefined` if the copy is current; otherwise a read, which may reject with STORE_UNAVAILABLE
-   */
-  confirm(listenerMs?: number): Promise<void> | undefined;
-  /**
-   * Calls `listener` after each change of the copy.
-   * @param isWatching keeps a listener on the store open, from the next read on
-   * @returns a function that ends the calls
-   */
-  onChange(listener: () => void, isWatching: boolean): () => void;
-  /** Resolves once a pull may start: the copy is current, and a listener keeps it so. */
-  started(): Promise<void>;
-}
+export type FollowedDirectives = ReturnType<typeof followDirectives>;
 
-export function followDirectives({
-  store,
-  system: { clock },
-  log,
-}: FollowParts): FollowedDirectives {
+export function followDirectives({ store, system: { clock }, log }: FollowParts) {
   const listeners = new Set<() => void>();
   let record: DirectivesRecord | undefined;
   let directives = directivesIn(undefined);
@@ -183,14 +145,25 @@ export function followDirectives({
         });
 
   return {
+    /** The directive of a subscription, by its short name. */
     of: (name: string): Directive => directives.get(name) ?? noDirective,
-    collection: async () => (await store())?.relayLeases,
+    /** The coordination records, which include the directives; `undefined` while this process has no database. */
+    collection: async (): Promise<CoordinationStore | undefined> => (await store())?.relayLeases,
+    /** Reads the record now. It never rejects. */
     read: (): Promise<void> => reading?.then(read) ?? read(),
+    /**
+     * Reads the record again if the copy is old. Each delivery must call this function.
+     * @returns a read that the delivery must wait for. Directly after a failed read, no delivery waits.
+     */
     check,
+    /** Whether the last read has failed. */
     hasFailed: (): boolean => failure !== undefined,
+    /** Whether a read has ever reached a database. */
     wasRead: (): boolean => wasRead,
+    /** Whether reads have failed or hung for so long that a directive may have taken effect unseen. */
     isStale: (): boolean =>
       !stopWatch && (failure ?? reading) !== undefined && isOlderThan(effectiveWithinMs),
+    /** Keeps the copy current until a long request has ended. No read outlives the request. */
     async during<T>(request: Promise<T>): Promise<T> {
       let checking: Promise<void> | undefined;
       const poll = (): void => {
@@ -206,7 +179,17 @@ export function followDirectives({
         await checking;
       }
     },
+    /**
+     * Reads the record if the copy is old, or the last read has failed.
+     * @param listenerMs for how long after a read the listener is trusted
+     * @returns `undefined` if the copy is current; otherwise a read, which may reject with STORE_UNAVAILABLE
+     */
     confirm,
+    /**
+     * Calls `listener` after each change of the copy.
+     * @param isWatching keeps a listener on the store open, from the next read on
+     * @returns a function that ends the calls
+     */
     onChange(listener: () => void, isWatching: boolean): () => void {
       listeners.add(listener);
       watchers += Number(isWatching);
@@ -216,6 +199,7 @@ export function followDirectives({
         if (watchers === 0) unwatch();
       };
     },
+    /** Resolves once a pull may start: the copy is current, and a listener keeps it so. */
     started: async (): Promise<void> => (stopWatch ? undefined : read()),
   };
 }

@@ -2,23 +2,9 @@ import type { DeliveryContext, ReleasableSlot } from '../../core/delivery.ts';
 import type { MemoryWait } from './decide-wait.ts';
 
 /** The concurrency slot of a pulled delivery. A delivery needs its slot only to run a stream. */
-export interface DeliverySlot {
-  isReleased(): boolean;
-  /** Whether the flow control has room for the delivery to wait without its slot. */
-  hasRoom(): boolean;
-  releaseToWait(wait: MemoryWait): void;
-  /** Makes room for another delivery to wait. */
-  releaseToPark(): Promise<void>;
-  /**
-   * Waits for a free slot, if the slot is released.
-   * @returns false if the delivery was aborted, and must run nothing
-   */
-  regain(): Promise<boolean>;
-  /** Called when a run takes the waiting delivery. */
-  inherit(): void;
-}
+export type DeliverySlot = ReturnType<typeof deliverySlotOf>;
 
-export function deliverySlotOf(slot: ReleasableSlot, context: DeliveryContext): DeliverySlot {
+export function deliverySlotOf(slot: ReleasableSlot, context: DeliveryContext) {
   let isReleased = slot.hasLeft === true;
   const regain = async () => {
     if (!isReleased) return true;
@@ -27,23 +13,30 @@ export function deliverySlotOf(slot: ReleasableSlot, context: DeliveryContext): 
     return !isReleased;
   };
   return {
-    isReleased: () => isReleased,
-    hasRoom: () => slot.hasRoom(),
-    releaseToWait({ fillsFlowControl }) {
+    isReleased: (): boolean => isReleased,
+    /** Whether the flow control has room for the delivery to wait without its slot. */
+    hasRoom: (): boolean => slot.hasRoom(),
+    releaseToWait({ fillsFlowControl }: MemoryWait): void {
       if (fillsFlowControl && slot.leaveBriefly) slot.leaveBriefly();
       // A transport without `leaveBriefly` may not expect a second `leave`.
       else if (!isReleased || slot.leaveBriefly) slot.leave();
       isReleased = true;
     },
-    async releaseToPark() {
+    /** Makes room for another delivery to wait. */
+    async releaseToPark(): Promise<void> {
       // A busy stream gives up a slot only once a second, so a backlog cannot be parked in slots.
       // Protection: parking needs no slot.
       if (!slot.leaveBriefly) return void (await regain());
       slot.leaveBriefly();
       isReleased = true;
     },
+    /**
+     * Waits for a free slot, if the slot is released.
+     * @returns false if the delivery was aborted, and must run nothing
+     */
     regain,
-    inherit() {
+    /** Called when a run takes the waiting delivery. */
+    inherit(): void {
       if (isReleased) slot.inherit();
       isReleased = false;
     },

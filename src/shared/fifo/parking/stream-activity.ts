@@ -3,36 +3,10 @@ import { turnMs } from '../../core/time.ts';
 import type { StreamPosition } from '../store.ts';
 
 /** What a process has seen of a stream while it has deliveries or runs of that stream. */
-export interface StreamActivity {
+export type StreamActivity = ReturnType<typeof createStreamActivity> & {
   /** Set while a delivery that has been parked looks for the stream's parked head. */
   isHeadBeingRead?: boolean;
-  /** @param last the stream's last completed position, as a read or a commit has shown it */
-  noteCursor(last: StreamPosition): void;
-  /** The position's distance from the cursor, if the cursor is known. */
-  deltaOf(position: StreamPosition): number | undefined;
-  /** By how many messages the cursor has advanced in the last half second. */
-  recentAdvance(): number;
-  /** Called by a run, after each commit. */
-  noteCommit(last: StreamPosition): void;
-  /**
-   * Marks the stream as progressing during a slow commit, for up to `forMs`.
-   * @returns a function that clears the mark
-   */
-  moving(forMs: number): () => void;
-  /** When this process last completed a message of the stream. */
-  movedAtMs(): number;
-  /**
-   * Marks the stream as waiting for a slot or a connection, without its lease.
-   * @returns a function that clears the mark
-   */
-  queue(epoch: number): () => void;
-  /** @param epoch by default any epoch */
-  isQueued(epoch?: number): boolean;
-  /** Called by a run that has to share connections or batch calls with too many other streams. */
-  noteContention(): void;
-  /** Whether the stream has recently waited for other work, and would be faster on another worker. */
-  takesTurns(): boolean;
-}
+};
 
 interface Sample {
   readonly seq: number;
@@ -43,7 +17,7 @@ const recentMs = 500;
 /** A shorter wait for a slot or connection is not worth parking a stream's backlog. */
 const shortWaitMs = 100;
 
-export function createStreamActivity(clock: Clock): StreamActivity {
+export function createStreamActivity(clock: Clock) {
   let cursor: StreamPosition | undefined;
   let older: Sample | undefined;
   let newer: Sample | undefined;
@@ -65,25 +39,39 @@ export function createStreamActivity(clock: Clock): StreamActivity {
   };
 
   return {
+    /** @param last the stream's last completed position, as a read or a commit has shown it */
     noteCursor,
-    recentAdvance() {
+    /** By how many messages the cursor has advanced in the last half second. */
+    recentAdvance(): number {
       if (!cursor || !older) return 0;
       const ageMs = clock.monotonicMs() - older.atMs;
       return (cursor.seq - older.seq) * Math.min(recentMs / ageMs, 1);
     },
-    deltaOf: ({ epoch, seq }) => (cursor?.epoch === epoch ? seq - cursor.seq : undefined),
-    noteCommit(last) {
+    /** The position's distance from the cursor, if the cursor is known. */
+    deltaOf: ({ epoch, seq }: StreamPosition) =>
+      cursor?.epoch === epoch ? seq - cursor.seq : undefined,
+    /** Called by a run, after each commit. */
+    noteCommit(last: StreamPosition): void {
       noteCursor(last);
       movedAtMs = clock.monotonicMs();
     },
-    moving(forMs) {
+    /**
+     * Marks the stream as progressing during a slow commit, for up to `forMs`.
+     * @returns a function that clears the mark
+     */
+    moving(forMs: number): () => void {
       movingUntilMs = clock.monotonicMs() + forMs;
       return () => {
         movingUntilMs = Math.min(movingUntilMs, clock.monotonicMs());
       };
     },
-    movedAtMs: () => Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs())),
-    queue(epoch) {
+    /** When this process last completed a message of the stream. */
+    movedAtMs: (): number => Math.max(movedAtMs, Math.min(movingUntilMs, clock.monotonicMs())),
+    /**
+     * Marks the stream as waiting for a slot or a connection, without its lease.
+     * @returns a function that clears the mark
+     */
+    queue(epoch: number): () => void {
       const mark = { epoch, sinceMs: clock.monotonicMs() };
       queued.add(mark);
       return () => {
@@ -91,11 +79,15 @@ export function createStreamActivity(clock: Clock): StreamActivity {
         queued.delete(mark);
       };
     },
-    isQueued: (epoch) => [...queued].some((mark) => epoch === undefined || mark.epoch === epoch),
-    noteContention() {
+    /** @param epoch by default any epoch */
+    isQueued: (epoch?: number): boolean =>
+      [...queued].some((mark) => epoch === undefined || mark.epoch === epoch),
+    /** Called by a run that has to share connections or batch calls with too many other streams. */
+    noteContention(): void {
       contendedAtMs = clock.monotonicMs();
     },
-    takesTurns() {
+    /** Whether the stream has recently waited for other work, and would be faster on another worker. */
+    takesTurns(): boolean {
       noteLongWait();
       return clock.monotonicMs() - contendedAtMs < 2 * turnMs;
     },

@@ -1,14 +1,7 @@
 import type { Pool, PoolClient } from 'pg';
 
-export interface Reservations {
-  /** `Driver.whenConnected`. */
-  whenConnected(send: () => void): void;
-  /** The reserved connection during a callback of `whenConnected`, and otherwise the next free one. */
-  connect(): Promise<PoolClient>;
-}
-
 /** Lets a statement take its place in a pool's queue before its text is known. */
-export function createReservations(pool: Pool, connect: () => Promise<PoolClient>): Reservations {
+export function createReservations(pool: Pool, connect: () => Promise<PoolClient>) {
   /** Settled already. A failure to connect thus becomes the error of the statement. */
   let reserved: Promise<PoolClient> | undefined;
 
@@ -19,7 +12,8 @@ export function createReservations(pool: Pool, connect: () => Promise<PoolClient
   };
 
   return {
-    whenConnected(send) {
+    /** `Driver.whenConnected`. */
+    whenConnected(send: () => void) {
       if (pool.idleCount > pool.waitingCount) return send();
       const connecting = connect();
       const onSettled = () => {
@@ -32,6 +26,7 @@ export function createReservations(pool: Pool, connect: () => Promise<PoolClient
       };
       connecting.then(onSettled, onSettled);
     },
-    connect: () => take() ?? connect(),
+    /** The reserved connection during a callback of `whenConnected`, and otherwise the next free one. */
+    connect: (): Promise<PoolClient> => take() ?? connect(),
   };
 }

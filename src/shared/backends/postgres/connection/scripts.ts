@@ -11,20 +11,14 @@ export const literalOf = (value: string | null): string =>
 /** For each connection, the names of the statements that its scripts have prepared. */
 const preparedOn = new WeakMap<object, Map<string, string>>();
 
-/** A script for one round trip. */
-export type Script = {
-  readonly text: string;
-  /** For each command, the index of its result. */
-  readonly indexes: readonly number[];
-  /** Call it once the script has succeeded. */
-  confirm(): void;
-};
-
-/** @param connection set if the session is the same for every transaction, and may prepare */
+/**
+ * A script for one round trip.
+ * @param connection set if the session is the same for every transaction, and may prepare
+ */
 export function scriptOf(
   commands: readonly Command[],
   connection?: { readonly client: object; randomId(): string },
-): Script {
+) {
   const known = connection && (preparedOn.get(connection.client) ?? new Map<string, string>());
   const added = new Map<string, string>();
   const texts: string[] = [];
@@ -48,8 +42,10 @@ export function scriptOf(
   });
   return {
     text: texts.join('; '),
+    /** For each command, the index of its result. */
     indexes,
-    confirm() {
+    /** Call it once the script has succeeded. */
+    confirm(): void {
       if (connection && known && added.size > 0)
         preparedOn.set(connection.client, new Map([...known, ...added]));
     },
