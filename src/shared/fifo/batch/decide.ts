@@ -73,8 +73,7 @@ export function entriesSharingTransaction<Entry extends Sortable>(
 /** The entries that have no earlier one in their stream. */
 export function headsOf<Entry extends Sortable>(entries: readonly Entry[]): Entry[] {
   const heads = new Map<object, Entry>();
-  for (const entry of entries)
-    if (!heads.has(entry.line ?? entry)) heads.set(entry.line ?? entry, entry);
+  for (const entry of entries) heads.getOrInsert(entry.line ?? entry, entry);
   return [...heads.values()];
 }
 

@@ -10,7 +10,6 @@ import type { Move, TurnDecision } from './decide.ts';
 export type TurnRequest = Positioned & {
   readonly arrival: Arrival;
   readonly current: Stored<Cursor> | undefined;
-  readonly runId: string;
   /** For how long a sweep has found the message waiting. */
   readonly waitingMs: number | undefined;
   /** Previews the second stage, because some cases concern only an early or a runnable message. */
