@@ -69,18 +69,15 @@ export type DuplicateParts = {
  * reference, a function, or an object whose content JSON would drop).
  */
 export function encodeResult(
-  {
-    maxResultBytes,
-    telemetry: { log, count },
-  }: Pick<DuplicateParts, 'maxResultBytes' | 'telemetry'>,
+  { maxResultBytes, telemetry }: Pick<DuplicateParts, 'maxResultBytes' | 'telemetry'>,
   value: unknown,
   { key }: Pick<Claim, 'key'>,
 ): string | null {
   const text = resultText(value);
   if (text !== undefined && Buffer.byteLength(text) <= maxResultBytes) return text;
   const reason = text === undefined ? 'form' : 'size';
-  count('ptk.dedup.results_dropped', { reason });
-  log.warn({ key, reason, limitBytes: maxResultBytes }, 'result not kept');
+  telemetry.count('ptk.dedup.results_dropped', { reason });
+  telemetry.log.warn({ key, reason, limitBytes: maxResultBytes }, 'result not kept');
   return null;
 }
 

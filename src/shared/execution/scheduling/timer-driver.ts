@@ -69,18 +69,9 @@ type Watch = {
  * elapses. One watch stays open while idle, because opening a watch costs a read. Without `watch`
  * it only polls.
  */
-export function startDueWork({
-  name,
-  pass,
-  watch = () => () => {},
-  isWatchExact,
-  isWatchPolled,
-  pollMs,
-  recheckMs = 10_000,
-  firstPassMs,
-  clock,
-  log,
-}: Omit<DueWork, 'watch'> & Partial<DueWork>): RunningWork {
+export function startDueWork(work: Omit<DueWork, 'watch'> & Partial<DueWork>): RunningWork {
+  const { name, pass, pollMs, recheckMs = 10_000, firstPassMs, clock, log } = work;
+  const { watch = () => () => {}, isWatchExact, isWatchPolled } = work;
   const stopping = new AbortController();
   const { signal } = stopping;
   let idlePasses = Number.POSITIVE_INFINITY;

@@ -238,14 +238,8 @@ function decidePublished(
   latestMs: number,
   coverage: SubscriptionCoverage,
 ): MissingMessageOutlook {
-  const {
-    handledMs = Number.POSITIVE_INFINITY,
-    existedMs,
-    horizonMs,
-    nowMs,
-    quietMs,
-    gapTimeoutMs,
-  } = coverage;
+  const { existedMs, horizonMs, nowMs, quietMs, gapTimeoutMs } = coverage;
+  const { handledMs = Number.POSITIVE_INFINITY } = coverage;
   if (writtenAtMs >= handledMs || writtenAtMs > existedMs + markLagMs) return 'expected';
   if (latestMs <= horizonMs || wasMissedAtCreation(writtenAtMs, coverage)) return 'unreachable';
   return Math.min(quietMs, nowMs - writtenAtMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
@@ -265,12 +259,8 @@ const wasMissedAtCreation = (
 export const isJustCreated = ({ isCreated, existedMs, nowMs }: SubscriptionCoverage): boolean =>
   isCreated && nowMs - existedMs < creationLagMs + 2 * creationWaitMs;
 
-function decideUndated({
-  handledMs,
-  quietMs,
-  waitingMs,
-  gapTimeoutMs,
-}: SubscriptionCoverage): MissingMessageOutlook {
+function decideUndated(coverage: SubscriptionCoverage): MissingMessageOutlook {
+  const { handledMs, quietMs, waitingMs, gapTimeoutMs } = coverage;
   if (handledMs !== undefined) return 'expected';
   return Math.min(quietMs, waitingMs) >= gapTimeoutMs ? 'unreachable' : 'undecided';
 }

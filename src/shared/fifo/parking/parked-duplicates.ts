@@ -74,11 +74,8 @@ export function createDuplicateCheck(layer: FifoLayer) {
     lowest: Lowest,
     sweep: WorkLimit & { readonly listed?: Listed },
   ): Promise<DuplicateCheck> => {
-    const {
-      position: { stream, epoch, seq },
-      message,
-      parkedAtMs,
-    } = lowest;
+    const { message, parkedAtMs } = lowest;
+    const { stream, epoch, seq } = lowest.position;
     const { listed } = sweep;
     const sinceMs = Math.min(parkedAtMs, message.publishTimeMs ?? parkedAtMs);
     const periodStartMs = () =>

@@ -125,12 +125,8 @@ async function withFirstInOutbox(
   cursor: Cursor,
   candidate: Candidate,
 ): Promise<Candidate> {
-  const {
-    epoch,
-    sequence,
-    source,
-    replay: { atMs, fromMs },
-  } = candidate;
+  const { epoch, sequence, source } = candidate;
+  const { atMs, fromMs } = candidate.replay;
   const isNeeded = cursor.replay?.atMs !== atMs && stampMs(source.previous ?? 0) >= fromMs;
   if (!isNeeded || !receives?.hasFilter || !(await database?.numbers(position, source.origin)))
     return candidate;
