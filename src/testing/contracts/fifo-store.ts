@@ -51,7 +51,7 @@ export function fifoStoreContract(
   const { test } = hooks;
   recordTests<Cursor>(hooks, open, openDown, (runId, rev) => cursorOf(rev, { runId, blocked }));
 
-  /** Opens a store, with a helper that builds stream positions for a new consumer. */
+  /** Opens a store, with helpers for the stream positions of a new consumer. */
   const begin = async () => {
     const consumer = `contract-${system.randomId()}`;
     const at = (seq: number, changes: Partial<StreamPosition> = {}): StreamPosition => ({
@@ -61,26 +61,30 @@ export function fifoStoreContract(
       seq,
       ...changes,
     });
-    return { store: await open(), consumer, key: cursorKeyOf(consumer, 's'), at };
+    const [store, key] = [await open(), cursorKeyOf(consumer, 's')];
+    const park = (seq: number, changes?: Partial<StreamPosition>) =>
+      store.park(parkedAt(at(seq, changes)));
+    const look = (seq: number) => store.look(key, at(seq));
+    return { store, consumer, key, at, park, look };
   };
 
   test('look returns a parked message unchanged, together with the cursor', async () => {
-    const { store, key, at } = await begin();
-    const nothing = await store.look(key, at(8));
+    const { store, key, at, park, look } = await begin();
+    const nothing = await look(8);
     assert.deepEqual(
       [nothing.cursor, nothing.parked, nothing.parkedVersion],
       [undefined, undefined, undefined],
     );
     await store.put(key, cursorOf(1, { blocked }), 'absent', 'forever');
-    assert.equal(await store.park(parkedAt(at(8))), undefined);
-    const seen = await store.look(key, at(8));
+    assert.equal(await park(8), undefined);
+    const seen = await look(8);
     assertStored(seen.cursor?.record, cursorOf(1, { blocked }));
     assertStored(seen.parked, message);
     assertStored(await store.ahead(at(8), 1), [message]);
   });
 
   test('watchParked reports the first parked message of a consumer', async () => {
-    const { store, consumer, at } = await begin();
+    const { store, consumer, park } = await begin();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const seen: boolean[] = [];
     const onChange = (isAnyParked: boolean) => {
@@ -88,18 +92,18 @@ export function fifoStoreContract(
       if (seen.at(-1) === isAnyParked) return;
       seen.push(isAnyParked);
       if (isAnyParked) resolve();
-      else store.park(parkedAt(at(8))).catch(reject);
+      else park(8).catch(reject);
     };
     await promise.finally(store.watchParked(consumer, onChange, reject));
     assert.deepEqual(seen, [false, true]);
   });
 
   test('a parked message keeps attributes with special names, such as __proto__', async () => {
-    const { store, key, at } = await begin();
+    const { store, at, look } = await begin();
     const names = ['__x__', '~__x__', '__x', '____', '__proto__', 'a.b', '`'];
     const attributes = Object.fromEntries(names.map((name) => [name, `of ${name}`]));
     await store.park({ ...parkedAt(at(8)), message: { ...message, attributes } });
-    const [{ parked }, [ahead]] = [await store.look(key, at(8)), await store.ahead(at(8), 1)];
+    const [{ parked }, [ahead]] = [await look(8), await store.ahead(at(8), 1)];
     for (const found of [parked, ahead])
       assert.deepEqual(sortedEntries(found), Object.entries(attributes).sort());
   });
@@ -130,37 +134,34 @@ export function fifoStoreContract(
   });
 
   test('a cursor write and its changes to parked messages commit together or not at all', async () => {
-    const { store, key, at } = await begin();
+    const { store, key, at, park, look } = await begin();
     const first = written(await store.put(key, cursorOf(1), 'absent', 'forever'));
-    await store.park(parkedAt(at(8)));
+    await park(8);
     const change = { unpark: [at(8)], park: parkedAt(at(9)) };
     assertStored(
       refused(await store.beside(change).put(key, cursorOf(2), 'absent', 'forever'))?.record,
       cursorOf(1),
     );
-    assert.ok(
-      (await store.look(key, at(8))).parked,
-      'a commit that was refused took a message out',
-    );
-    assert.equal((await store.look(key, at(9))).parked, undefined);
+    assert.ok((await look(8)).parked, 'a commit that was refused took a message out');
+    assert.equal((await look(9)).parked, undefined);
     written(await store.beside(change).put(key, cursorOf(2, { last: 8 }), first, 'forever'));
-    const seen = await store.look(key, at(8));
+    const seen = await look(8);
     assertStored(seen.cursor?.record, cursorOf(2, { last: 8 }));
     assert.equal(seen.parked, undefined);
-    assertStored((await store.look(key, at(9))).parked, message);
+    assertStored((await look(9)).parked, message);
   });
 
   test('look reads the cursor and the parked message from one snapshot during a concurrent commit', async () => {
-    const { store, key, at } = await begin();
+    const { store, key, at, park, look } = await begin();
     let version = written(await store.put(key, cursorOf(1), 'absent', 'forever'));
     for (let seq = 8; seq < 28; seq++) {
-      await store.park(parkedAt(at(seq)));
+      await park(seq);
       const [before, result, after] = await Promise.all([
-        store.look(key, at(seq)),
+        look(seq),
         store
           .beside({ unpark: [at(seq)] })
           .put(key, cursorOf(seq, { last: seq }), version, 'forever'),
-        store.look(key, at(seq)),
+        look(seq),
       ]);
       version = written(result);
       for (const { cursor, parked } of [before, after])
@@ -170,10 +171,10 @@ export function fifoStoreContract(
 
   /** `lookUpTo` and `aheadUpTo` report the size of a message above their limit, and leave it out. */
   const checkSizeLimits = async () => {
-    const { store, key, at } = await begin();
+    const { store, key, at, park } = await begin();
     if (!store.lookUpTo || !store.aheadUpTo) return;
     const larger = { ...message, data: Buffer.alloc(4) };
-    for (const seq of [8, 10]) await store.park(parkedAt(at(seq)));
+    for (const seq of [8, 10]) await park(seq);
     await store.park({ ...parkedAt(at(9)), message: larger });
     const left = await store.lookUpTo(key, at(9), 3);
     assert.deepEqual([left.parked, left.unreadBytes], [undefined, 4]);
@@ -186,13 +187,13 @@ export function fifoStoreContract(
   };
 
   test('ahead returns consecutive parked messages of one epoch, up to the limit', async () => {
-    const { store, consumer, at } = await begin();
+    const { store, consumer, at, park } = await begin();
     const ids = async (from: number, limit = 9) =>
       (await store.ahead(at(from), limit)).map(({ messageId }) => messageId);
     for (const seq of [10, 9, 8, 12])
       await store.park({ ...parkedAt(at(seq)), message: { ...message, messageId: `m${seq}` } });
-    await store.park(parkedAt(at(11, { epoch: 99 })));
-    await store.park(parkedAt(at(11, { stream: 't' })));
+    await park(11, { epoch: 99 });
+    await park(11, { stream: 't' });
     assert.deepEqual(await ids(8), ['m8', 'm9', 'm10']);
     assert.deepEqual(await ids(9, 1), ['m9']);
     assert.deepEqual([await ids(7), await ids(11), await ids(12)], [[], [], ['m12']]);
@@ -206,18 +207,15 @@ export function fifoStoreContract(
   });
 
   test('one cursor write can unpark several messages', async () => {
-    const { store, consumer, key, at } = await begin();
-    for (const seq of [8, 9, 10]) await store.park(parkedAt(at(seq)));
-    written(
-      await store
-        .beside({ unpark: [at(8), at(9), at(11)] })
-        .put(key, cursorOf(1), 'absent', 'forever'),
-    );
+    const { store, consumer, key, at, park } = await begin();
+    for (const seq of [8, 9, 10]) await park(seq);
+    const unpark = [at(8), at(9), at(11)];
+    written(await store.beside({ unpark }).put(key, cursorOf(1), 'absent', 'forever'));
     assertPlace(await store.lowest(consumer, 's'), at(10));
   });
 
   test('blockedStreams lists only the blocked streams of the given consumer', async () => {
-    const { store, consumer, at } = await begin();
+    const { store, consumer, park } = await begin();
     const other = `${consumer}-d`;
     const put = (owner: string, stream: string, changes: Partial<Cursor>) =>
       store.put(cursorKeyOf(owner, stream), cursorOf(1, changes), 'absent', 'forever');
@@ -226,10 +224,7 @@ export function fifoStoreContract(
       put(consumer, 's', {}),
       put(other, 's', { blocked }),
     ]);
-    await Promise.all([
-      store.park(parkedAt(at(8))),
-      store.park(parkedAt(at(8, { consumer: other }))),
-    ]);
+    await Promise.all([park(8), park(8, { consumer: other })]);
     const found = await store.blockedStreams(consumer);
     assertStored(
       found.map(({ stream, cursor }) => [stream, cursor.record]),
@@ -245,10 +240,10 @@ export function fifoStoreContract(
   });
 
   test('postpone with a version has no effect after another postpone', async () => {
-    const { store, consumer, key, at } = await begin();
-    const seen = async () => (await store.look(key, at(8))).parkedVersion;
+    const { store, consumer, at, park, look } = await begin();
+    const seen = async () => (await look(8)).parkedVersion;
     const dueCount = async () => (await Array.fromAsync(store.due(consumer, 10_000))).length;
-    await store.park(parkedAt(at(8)));
+    await park(8);
     const first = await seen();
     await store.postpone(at(8), 5_000);
     await store.postpone(at(8), 70_000, first);
@@ -258,9 +253,9 @@ export function fifoStoreContract(
   });
 
   test('unpark with a version keeps a message that was parked again after that version was read', async () => {
-    const { store, consumer, key, at } = await begin();
-    const seen = async () => (await store.look(key, at(8))).parkedVersion;
-    await store.park(parkedAt(at(8)));
+    const { store, consumer, at, park, look } = await begin();
+    const seen = async () => (await look(8)).parkedVersion;
+    await park(8);
     const first = await seen();
     await store.park(parkedAt(at(8), 2_000));
     await store.unpark(at(8), first);
@@ -268,7 +263,7 @@ export function fifoStoreContract(
     assert.ok(second, 'a message that was parked again is gone');
     await store.unpark(at(8), second);
     assert.equal(await seen(), undefined);
-    await store.park(parkedAt(at(8)));
+    await park(8);
     await store.unpark(at(8), second);
     assertPlace(await store.lowest(consumer, 's'), at(8));
   });
@@ -291,11 +286,11 @@ export function fifoStoreContract(
   });
 
   test('due lists each stream once, even if many of its messages are due', async () => {
-    const { store, consumer, at } = await begin();
+    const { store, consumer, at, park } = await begin();
     const due = async () =>
       (await dueOf(store, consumer, 61_000)).map(({ stream, seq }) => `${stream} ${seq}`);
     for (const stream of ['a', 'b', 'c'])
-      for (let seq = 50; seq > 1; seq--) await store.park(parkedAt(at(seq, { stream })));
+      for (let seq = 50; seq > 1; seq--) await park(seq, { stream });
     assert.deepEqual(await due(), ['a 2', 'b 2', 'c 2']);
     await store.postpone(at(2, { stream: 'b' }), 70_000);
     assert.deepEqual(await due(), ['a 2', 'c 2']);

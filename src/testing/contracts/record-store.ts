@@ -39,6 +39,7 @@ export const dedupRecordOf = (runId: string, rev: number): DedupRecord => ({
   failure: { name: 'Error', code: '', place: 'charge.js:7', failedAtMs: 1_769_853_000_456 },
 });
 
+type Keep = number | 'forever';
 const keepMs = 60_000;
 /** The tolerance for a record's age. A store may derive the age from a rounded remaining TTL. */
 export const roundedMs = 2;
@@ -56,6 +57,18 @@ export function recordTests<R extends Revised>(
 ): void {
   const { test } = hooks;
   const newKey = () => `contract~${system.randomId()}`;
+  /** Opens a store, with a helper that writes the record of a new key. */
+  const begin = async () => {
+    const [store, key] = [await open(), newKey()];
+    const put = (runId: string, rev: number, expected: Version | 'absent', kept: Keep = keepMs) =>
+      store.put(key, recordOf(runId, rev), expected, kept);
+    return { store, key, put };
+  };
+  /** Like `begin`, but the key holds revision 1 of the run `a`. */
+  const holding = async () => {
+    const begun = await begin();
+    return { ...begun, version: written(await begun.put('a', 1, 'absent')) };
+  };
 
   test('a key that was never written holds nothing', async () => {
     const store = await open();
@@ -63,86 +76,68 @@ export function recordTests<R extends Revised>(
   });
 
   test('a record is read back unchanged, with timestamps to the millisecond', async () => {
-    const [store, key] = [await open(), newKey()];
-    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const { store, key, version } = await holding();
     const stored = await store.get(key);
     assertStored(stored?.record, recordOf('a', 1));
     assert.equal(stored?.version, version);
   });
 
   test('a put that expects no record returns a conflict with the existing record', async () => {
-    const [store, key] = [await open(), newKey()];
-    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
-    const conflict = refused(await store.put(key, recordOf('b', 1), 'absent', keepMs));
+    const { store, key, put, version } = await holding();
+    const conflict = refused(await put('b', 1, 'absent'));
     assertStored(conflict?.record, recordOf('a', 1));
     assert.equal(conflict?.version, version);
     assertStored((await store.get(key))?.record, recordOf('a', 1));
   });
 
   test('a put with the current version replaces the record, and a put with a stale version conflicts', async () => {
-    const [store, key] = [await open(), newKey()];
-    const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
-    const second = written(await store.put(key, recordOf('a', 2), first, keepMs));
-    assertStored(
-      refused(await store.put(key, recordOf('c', 2), first, keepMs))?.record,
-      recordOf('a', 2),
-    );
+    const { store, key, put, version: first } = await holding();
+    const second = written(await put('a', 2, first));
+    assertStored(refused(await put('c', 2, first))?.record, recordOf('a', 2));
     const stored = await store.get(key);
     assertStored(stored?.record, recordOf('a', 2));
     assert.equal(stored?.version, second);
   });
 
   test('a put that expects a version of a missing record conflicts and stores nothing', async () => {
-    const [store, key] = [await open(), newKey()];
+    const { store, key, put } = await begin();
     const version = written(await store.put(newKey(), recordOf('a', 1), 'absent', keepMs));
-    assert.equal(refused(await store.put(key, recordOf('a', 2), version, keepMs)), undefined);
+    assert.equal(refused(await put('a', 2, version)), undefined);
     assert.equal(await store.get(key), undefined);
   });
 
   test('a delayed put with a stale version conflicts, even if the record has its earlier content again', async () => {
-    const [store, key] = [await open(), newKey()];
-    const first = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
-    const second = written(await store.put(key, recordOf('b', 2), first, keepMs));
-    const third = written(await store.put(key, recordOf('a', 3), second, keepMs));
+    const { store, key, put, version: first } = await holding();
+    const second = written(await put('b', 2, first));
+    const third = written(await put('a', 3, second));
     for (const expected of ['absent', first, second])
-      assertStored(
-        refused(await store.put(key, recordOf('late', 2), expected, keepMs))?.record,
-        recordOf('a', 3),
-      );
+      assertStored(refused(await put('late', 2, expected))?.record, recordOf('a', 3));
     assert.equal((await store.get(key))?.version, third);
   });
 
   test('a new record does not reuse the version of another record', async () => {
-    const [store, key] = [await open(), newKey()];
+    const { store, put } = await begin();
     const before = written(await store.put(newKey(), recordOf('before', 1), 'absent', keepMs));
-    written(await store.put(key, recordOf('anew', 1), 'absent', keepMs));
-    assertStored(
-      refused(await store.put(key, recordOf('late', 2), before, keepMs))?.record,
-      recordOf('anew', 1),
-    );
+    written(await put('anew', 1, 'absent'));
+    assertStored(refused(await put('late', 2, before))?.record, recordOf('anew', 1));
   });
 
   test('exactly one of 50 concurrent puts creates a missing record', async () => {
-    const [store, key] = [await open(), newKey()];
+    const { store, key, put } = await begin();
     const runs = Array.from({ length: 50 }, (_, index) => `run-${index}`);
-    const results = await Promise.all(
-      runs.map((runId) => store.put(key, recordOf(runId, 1), 'absent', keepMs)),
-    );
+    const results = await Promise.all(runs.map((runId) => put(runId, 1, 'absent')));
     const winners = runs.filter((_, index) => 'version' in (results[index] ?? {}));
     assert.equal(winners.length, 1);
     assert.equal((await store.get(key))?.record.runId, winners[0]);
   });
 
   test('no update is lost when 10 writers increment one record concurrently', async () => {
-    const [store, key] = [await open(), newKey()];
-    await store.put(key, recordOf('start', 0), 'absent', 'forever');
+    const { store, key, put } = await begin();
+    await put('start', 0, 'absent', 'forever');
     const raise = async (runId: string) => {
       for (;;) {
         const { record, version } = await there(store, key);
-        if (
-          'version' in (await store.put(key, recordOf(runId, record.rev + 1), version, 'forever'))
-        )
-          return;
+        if ('version' in (await put(runId, record.rev + 1, version, 'forever'))) return;
       }
     };
     await Promise.all(Array.from({ length: 10 }, (_, writer) => raise(`run-${writer}`)));
@@ -150,11 +145,11 @@ export function recordTests<R extends Revised>(
   });
 
   test('a read during a write never returns a partly written record', async () => {
-    const [store, key] = [await open(), newKey()];
-    let version = written(await store.put(key, recordOf('run-0', 0), 'absent', keepMs));
+    const { store, key, put } = await begin();
+    let version = written(await put('run-0', 0, 'absent'));
     for (let rev = 1; rev <= 20; rev++) {
       const [result, ...reads] = await Promise.all([
-        store.put(key, recordOf(`run-${rev}`, rev), version, keepMs),
+        put(`run-${rev}`, rev, version),
         ...[1, 2, 3].map(() => there(store, key)),
       ]);
       version = written(result);
@@ -168,8 +163,8 @@ export function recordTests<R extends Revised>(
     ['for ever', 'forever'],
   ] as const) {
     test(`a record that is kept ${howLong} stays readable, with a constant write time from the store's clock`, async () => {
-      const [store, key] = [await open(), newKey()];
-      await store.put(key, recordOf('a', 1), 'absent', kept);
+      const { store, key, put } = await begin();
+      await put('a', 1, 'absent', kept);
       const first = await dated(store, key);
       await readLater(store, key);
       const later = await dated(store, key);
@@ -185,10 +180,9 @@ export function recordTests<R extends Revised>(
   }
 
   test('a write that changes only rev updates the write time', async () => {
-    const [store, key] = [await open(), newKey()];
-    const version = written(await store.put(key, recordOf('a', 1), 'absent', keepMs));
+    const { store, key, put, version } = await holding();
     const before = await readLater(store, key);
-    await store.put(key, recordOf('a', 2), version, keepMs);
+    await put('a', 2, version);
     const { writtenAtMs } = await dated(store, key);
     assert.ok(
       writtenAtMs >= before.nowMs - roundedMs,
@@ -197,18 +191,18 @@ export function recordTests<R extends Revised>(
   });
 
   test('get and put agree on whether an expired record still exists', async () => {
-    const [store, key, other] = [await open(), newKey(), newKey()];
-    await store.put(key, recordOf('a', 1), 'absent', 1);
+    const [{ store, key, put }, other] = [await begin(), newKey()];
+    await put('a', 1, 'absent', 1);
     await store.put(other, recordOf('a', 1), 'absent', keepMs);
     await readLater(store, other);
     const isRead = (await store.get(key)) !== undefined;
-    const isInTheWay = 'conflict' in (await store.put(key, recordOf('b', 1), 'absent', keepMs));
+    const isInTheWay = 'conflict' in (await put('b', 1, 'absent'));
     assert.deepEqual({ isInTheWay }, { isInTheWay: isRead });
   });
 
   test('keys that differ only in case or in a separator are different', async () => {
-    const [store, key] = [await open(), newKey()];
-    await store.put(key, recordOf('a', 1), 'absent', keepMs);
+    const { store, key, put } = await begin();
+    await put('a', 1, 'absent');
     assert.equal(await store.get(key.toUpperCase()), undefined);
     assert.equal(await store.get(`${key}~`), undefined);
   });

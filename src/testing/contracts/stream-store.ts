@@ -290,18 +290,8 @@ export function streamStoreContract<Transaction>(
     const { streams, transact } = await open();
     const epoch = Math.round((await streams.readClock()) * 1_000);
     await transact(async (transaction) => {
-      await streams.setWithin(transaction, 'first', {
-        ...unorderedOf('b'),
-        stream: 's',
-        epoch: epoch + 1,
-        seq: 1,
-      });
-      await streams.setWithin(transaction, 'second', {
-        ...unorderedOf('a'),
-        stream: 's',
-        epoch,
-        seq: 2,
-      });
+      await streams.setWithin(transaction, 'first', entryOf('b', 1, { epoch: epoch + 1 }));
+      await streams.setWithin(transaction, 'second', entryOf('a', 2, { epoch }));
     });
     assert.deepEqual(keysOf(await streams.pending('s', 10)), ['a', 'b']);
     assert.deepEqual(await dueOf(streams, endOfTimeMs), ['s']);
