@@ -39,28 +39,26 @@ export const aborted = (message: string) => new RpcError(status.ABORTED, message
 export const unimplemented = (what: string) =>
   new RpcError(status.UNIMPLEMENTED, `the embedded emulator does not support ${what}`);
 
-/** The name of the resource that a request is about, which fault rules match against. */
-function resourceOf(request: unknown): string {
-  const named = request as Record<string, unknown>;
-  for (const field of [
-    'topic',
-    'subscription',
-    'snapshot',
-    'queue',
-    'task',
-    'field',
-    'database',
-    'parent',
-    'name',
-    'resource',
-  ]) {
-    const value = named[field];
-    if (typeof value === 'string' && value !== '') return value;
+/** The fields that may name the resource of a request, which fault rules match against. */
+const resourceFields = [
+  'topic',
+  'subscription',
+  'snapshot',
+  'queue',
+  'task',
+  'field',
+  'database',
+  'parent',
+  'name',
+  'resource',
+];
+
+/** The name in the first of these request fields that has one; empty if none has. */
+export function firstNameIn(request: unknown, fields: readonly string[]): string {
+  for (const field of fields) {
+    const value = (request as Record<string, string | { readonly name?: unknown } | null>)[field];
     // Create and update requests embed the resource itself.
-    const name =
-      typeof value === 'object' && value !== null
-        ? (value as { readonly name?: unknown }).name
-        : undefined;
+    const name = typeof value === 'string' ? value : value?.name;
     if (typeof name === 'string' && name !== '') return name;
   }
   return '';
@@ -81,7 +79,7 @@ export async function runCall<Response>(
   request: unknown,
   handle: () => Response | Promise<Response>,
 ): Promise<Response> {
-  const site = { rpc, resource: resourceOf(request) };
+  const site = { rpc, resource: firstNameIn(request, resourceFields) };
   const before = beforeCall(site, parts);
   if (before !== undefined) await before;
   const handled = handle();
@@ -197,6 +195,24 @@ export type ProtoMethod = grpc.MethodDefinition<object, object> & {
   /** Appends an encoded response to the writer. */
   responseEncode(message: object, writer: protobuf.Writer): void;
 };
+
+/** Sends the response of a unary call, or its error. */
+type Answer = (error: Partial<grpc.StatusObject> | null, response: object) => void;
+export type HandledMethod<Call = object> = ProtoMethod & {
+  readonly handle: (call: Call, answer: Answer) => void;
+};
+
+/** The methods that `register` adds, each with its handler. */
+export function methodsOf(register: (server: Registry) => void): HandledMethod[] {
+  const methods: HandledMethod[] = [];
+  register({
+    addService(definition, handlers) {
+      for (const [name, method] of Object.entries(definition))
+        methods.push({ ...method, handle: handlers[name] } as HandledMethod);
+    },
+  });
+  return methods;
+}
 
 /** A method's name in the form `Publisher.Publish`. */
 export const rpcNameOf = ({ path }: { readonly path: string }): string =>

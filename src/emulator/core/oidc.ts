@@ -1,4 +1,4 @@
-import { createHash, generateKeyPair, type KeyObject, sign } from 'node:crypto';
+import { generateKeyPair, hash, sign } from 'node:crypto';
 import { promisify } from 'node:util';
 import { type AccessTokens, createAccessTokens } from './access-tokens.ts';
 import type { Time } from './time.ts';
@@ -18,12 +18,6 @@ export type Identity = AccessTokens & {
   jwks(): Promise<{ readonly keys: readonly object[] }>;
 };
 
-type SigningKey = {
-  readonly kid: string;
-  readonly privateKey: KeyObject;
-  readonly publicKey: KeyObject;
-};
-
 const validSeconds = 3_600;
 const generate = promisify(generateKeyPair);
 const signed = promisify(sign);
@@ -33,7 +27,7 @@ const signed = promisify(sign);
  * need the key.
  */
 export function createIdentity(time: Time): Identity {
-  let keyPromise: Promise<SigningKey> | undefined;
+  let keyPromise: ReturnType<typeof makeKey> | undefined;
   const signingKey = () => {
     keyPromise ??= makeKey();
     return keyPromise;
@@ -65,12 +59,9 @@ export function createIdentity(time: Time): Identity {
   };
 }
 
-async function makeKey(): Promise<SigningKey> {
+async function makeKey() {
   const pair = await generate('rsa', { modulusLength: 2_048 });
-  const kid = createHash('sha256')
-    .update(pair.publicKey.export({ type: 'spki', format: 'der' }))
-    .digest('hex')
-    .slice(0, 40);
+  const kid = hash('sha256', pair.publicKey.export({ type: 'spki', format: 'der' })).slice(0, 40);
   return { ...pair, kid };
 }
 
@@ -78,6 +69,6 @@ const encoded = (part: object) => Buffer.from(JSON.stringify(part)).toString('ba
 
 /** A service account's unique id has 21 digits; here it is derived from the email address. */
 function accountId(email: string): string {
-  const digest = createHash('sha256').update(email).digest('hex');
+  const digest = hash('sha256', email);
   return `1${(BigInt(`0x${digest}`) % 10n ** 20n).toString().padStart(20, '0')}`;
 }

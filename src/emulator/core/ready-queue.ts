@@ -1,14 +1,8 @@
-/** A FIFO queue whose `take` runs in amortized constant time. */
-export type ReadyQueue<T> = {
-  push(item: T): void;
-  take(): T | undefined;
-  peek(): T | undefined;
-  /** All items, front first. */
-  all(): readonly T[];
-};
-
-/** Items for which `isGone` returns true are skipped, so removing an item needs no search. */
-export function readyQueue<T>(isGone: (item: T) => boolean = () => false): ReadyQueue<T> {
+/**
+ * A FIFO queue whose `take` runs in amortized constant time. Items for which `isGone` returns true
+ * are skipped, so removing an item needs no search.
+ */
+export function readyQueue<T>(isGone: (item: T) => boolean = () => false) {
   let items: T[] = [];
   let head = 0;
   const shift = () => {
@@ -29,13 +23,14 @@ export function readyQueue<T>(isGone: (item: T) => boolean = () => false): Ready
     return undefined;
   };
   return {
-    push: (item) => void items.push(item),
+    push: (item: T): void => void items.push(item),
     peek,
-    take() {
+    take(): T | undefined {
       const item = peek();
       if (item !== undefined) shift();
       return item;
     },
-    all: () => items.slice(head).filter((item) => !isGone(item)),
+    /** All items, front first. */
+    all: (): readonly T[] => items.slice(head).filter((item) => !isGone(item)),
   };
 }

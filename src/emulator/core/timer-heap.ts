@@ -1,18 +1,3 @@
-/** Timers ordered by due time, and by insertion within the same due time. */
-export type TimerHeap<Value> = {
-  add(dueAtMs: number, value: Value): Timer<Value>;
-  /**
-   * Releases the timer's value for garbage collection. Does nothing for a timer that was already
-   * taken.
-   */
-  cancel(timer: Timer<Value>): void;
-  /** The earliest due time. */
-  nextAtMs(): number | undefined;
-  /** Removes and returns the earliest timer if it is due by `untilMs`. */
-  take(untilMs: number): { readonly dueAtMs: number; readonly value: Value } | undefined;
-  clear(): void;
-};
-
 export type Timer<Value> = {
   readonly dueAtMs: number;
   readonly serial: number;
@@ -28,7 +13,8 @@ const isBefore = (left: Timer<unknown>, right: Timer<unknown>) =>
  */
 const minCancelledToSweep = 1_000;
 
-export function timerHeap<Value>(): TimerHeap<Value> {
+/** Timers ordered by due time, and by insertion within the same due time. */
+export function timerHeap<Value>() {
   let heap: Timer<Value>[] = [];
   let cancelled = 0;
   let serials = 0;
@@ -83,19 +69,25 @@ export function timerHeap<Value>(): TimerHeap<Value> {
   };
 
   return {
-    add(dueAtMs, value) {
+    add(dueAtMs: number, value: Value): Timer<Value> {
       const timer: Timer<Value> = { dueAtMs, serial: serials++, value };
       siftUp(heap.push(timer) - 1);
       return timer;
     },
-    cancel(timer) {
+    /**
+     * Releases the timer's value for garbage collection. Does nothing for a timer that was already
+     * taken.
+     */
+    cancel(timer: Timer<Value>): void {
       if (timer.value === undefined) return;
       timer.value = undefined;
       cancelled += 1;
       if (cancelled > minCancelledToSweep && cancelled * 2 > heap.length) sweep();
     },
+    /** The earliest due time. */
     nextAtMs: () => firstAlive()?.dueAtMs,
-    take(untilMs) {
+    /** Removes and returns the earliest timer if it is due by `untilMs`. */
+    take(untilMs: number): { readonly dueAtMs: number; readonly value: Value } | undefined {
       const first = firstAlive();
       if (first?.value === undefined || first.dueAtMs > untilMs) return undefined;
       takeFirst();

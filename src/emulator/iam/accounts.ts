@@ -17,14 +17,7 @@ export type AccountDefinition = {
   readonly ports?: Ports;
 };
 
-export type Accounts = {
-  /**
-   * Creates an account, or replaces its grants if some are given.
-   * @throws Error that names what is wrong
-   */
-  define(definition: unknown): Promise<Account>;
-  list(): Promise<Account[]>;
-};
+export type Accounts = ReturnType<typeof createAccounts>;
 
 /**
  * Manages the emulator's service accounts. Clients send no credentials to an emulator, so each
@@ -34,7 +27,7 @@ export type Accounts = {
 export function createAccounts(
   authority: Authority,
   serve: (email: string, ports: Ports) => Promise<Account['env']>,
-): Accounts {
+) {
   const accounts = new Map<string, Promise<Account>>();
   const open = (email: string, ports: Ports) => {
     const opening = serve(email, ports).then((env) => ({ email, env }));
@@ -43,7 +36,11 @@ export function createAccounts(
     return opening;
   };
   return {
-    async define(definition) {
+    /**
+     * Creates an account, or replaces its grants if some are given.
+     * @throws Error that names what is wrong
+     */
+    async define(definition: unknown): Promise<Account> {
       accountSchema(definition, 'account');
       const { email, grants, ports } = structuredClone(definition as AccountDefinition);
       const account = await (accounts.get(email) ?? open(email, ports ?? {}));
@@ -52,7 +49,7 @@ export function createAccounts(
       if (grants) authority.grant(email, grants);
       return account;
     },
-    list: () => Promise.all(accounts.values()),
+    list: (): Promise<Account[]> => Promise.all(accounts.values()),
   };
 }
 

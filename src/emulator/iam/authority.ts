@@ -17,29 +17,14 @@ export type PermissionUse = {
 };
 
 /** Stores the grants, authorizes calls, and records the permissions that the calls needed. */
-export type Authority = Lookups & {
-  /** Replaces the grants of an account. */
-  grant(email: string, grants: readonly Grant[]): void;
-  /**
-   * Identifies the account that makes a call. On an account's own port, that is the port's account.
-   * On the main ports, an access token may name another account.
-   * @throws UNAUTHENTICATED
-   */
-  callerOf(ofPort: string, authorization: string | undefined): string;
-  /** The subset of `permissions` that an account has on a resource. No use is recorded. */
-  held(account: string, resource: string, permissions: readonly string[]): string[];
-  /** @throws PERMISSION_DENIED */
-  demand(account: string, rpc: string, needs: readonly Need[]): void;
-  used(): PermissionUse[];
-  denied(): PermissionUse[];
-};
+export type Authority = ReturnType<typeof createAuthority>;
 
 export type AuthorityParts = Lookups & {
   readonly identity: Identity;
   bindingsOf(resource: string): readonly Binding[];
 };
 
-export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityParts): Authority {
+export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityParts) {
   const grants = new Map<string, readonly Grant[]>();
   const [used, denied] = [createUses(), createUses()];
   const has = (account: string, need: Need) =>
@@ -47,8 +32,14 @@ export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityPart
     isAllowed(account, grants.get(account) ?? [], bindingsOf(need.resource), need);
   return {
     topicOf,
-    grant: (email, given) => void grants.set(email, given),
-    callerOf(ofPort, authorization) {
+    /** Replaces the grants of an account. */
+    grant: (email: string, given: readonly Grant[]): void => void grants.set(email, given),
+    /**
+     * Identifies the account that makes a call. On an account's own port, that is the port's
+     * account. On the main ports, an access token may name another account.
+     * @throws UNAUTHENTICATED
+     */
+    callerOf(ofPort: string, authorization: string | undefined): string {
       // Only a token in Google's format names an account. Clients also send others, such as
       // `owner`.
       const [, token] = /^Bearer (ya29\..+)$/i.exec(authorization ?? '') ?? [];
@@ -60,9 +51,11 @@ export function createAuthority({ identity, bindingsOf, topicOf }: AuthorityPart
         'the access token has expired, or is not of this emulator',
       );
     },
-    held: (account, resource, permissions) =>
+    /** The subset of `permissions` that an account has on a resource. No use is recorded. */
+    held: (account: string, resource: string, permissions: readonly string[]): string[] =>
       permissions.filter((permission) => has(account, { permission, resource })),
-    demand(account, rpc, needs) {
+    /** @throws PERMISSION_DENIED */
+    demand(account: string, rpc: string, needs: readonly Need[]): void {
       const missing = needs.filter((need) => !has(account, need));
       denied.add(account, missing);
       if (missing[0]) throw refusalOf(rpc, account, missing[0]);

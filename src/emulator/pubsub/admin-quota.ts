@@ -1,5 +1,5 @@
 import { errorWithInfo } from '../core/error-info.ts';
-import { type RpcError, status } from '../core/grpc.ts';
+import { firstNameIn, type RpcError, status } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 
 /** Production's quota of administrator operations (`docs/internals/facts.md` A.12). */
@@ -54,17 +54,8 @@ export function createAdminQuota(time: Time) {
 /**
  * The project that a request is about; `undefined` for a malformed name, which is rejected later.
  */
-function projectOf(request: object): string | undefined {
-  for (const field of resourceFields) {
-    const value: string | { readonly name: string } | null | undefined = Reflect.get(
-      request,
-      field,
-    );
-    const name = typeof value === 'string' ? value : value?.name;
-    if (name) return /^projects\/[^/]{1,255}(?=\/|$)/.exec(name)?.[0];
-  }
-  return undefined;
-}
+const projectOf = (request: object): string | undefined =>
+  /^projects\/[^/]{1,255}(?=\/|$)/.exec(firstNameIn(request, resourceFields))?.[0];
 
 const exhausted = (project: string): RpcError =>
   errorWithInfo(

@@ -1,7 +1,7 @@
 import type { Fault, FaultKind } from '../core/faults.ts';
 import type { CallParts } from '../core/grpc.ts';
 import type { Part } from '../core/paging.ts';
-import { type Consumer, type Consumers, createConsumers, type Delivery } from './delivery.ts';
+import { type Consumer, createConsumers, type Delivery } from './delivery.ts';
 import { recentAckIds } from './exactly-once.ts';
 import type { History } from './history.ts';
 import { createItems, type Item, type Lease } from './items.ts';
@@ -31,43 +31,7 @@ export type Flow = {
 };
 
 /** The messages of one subscription, with their delivery state. */
-export type Backlog = Consumers & {
-  add(message: PubsubMessage): void;
-  /** Acks a delivery. Returns false, and changes nothing, for a stale or unknown ack id. */
-  acknowledge(ackId: string): boolean;
-  /**
-   * Sets the ack deadline to `ms` from now; 0 is a nack. Returns false, and changes nothing, for a
-   * stale or unknown ack id.
-   */
-  modifyDeadline(ackId: string, ms: number): boolean;
-  /**
-   * Resets the backlog for a seek. `more` adds the messages that a topic or snapshot has retained.
-   * Of all these messages, exactly those that pass `isWanted` become unacked and available. All
-   * outstanding deliveries end.
-   */
-  seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
-  unacked(): readonly PubsubMessage[];
-  /**
-   * One page of unacked messages. Duplicates of a message stay on one page, which may then exceed
-   * the limit.
-   */
-  messages(part?: Part<string>): readonly BacklogMessage[];
-  size(): number;
-  flow(): Flow;
-  /** Whether the ack deadline of any delivery is still running. */
-  hasLeases(): boolean;
-  /**
-   * Ends all back-offs and injected delays, and expires the leases that no consumer will answer.
-   * @returns whether there were any
-   */
-  expedite(): boolean;
-  /** Applies changed subscription or topic settings. */
-  follow(): void;
-  /** Deletes all messages, and ends their leases. */
-  clear(): void;
-  /** Cancels the timers and ends the leases, without deleting messages. */
-  close(): void;
-};
+export type Backlog = ReturnType<typeof createBacklog>;
 
 export type BacklogParts = CallParts & {
   readonly history: History;
@@ -86,7 +50,7 @@ export type BacklogParts = CallParts & {
  */
 const maxMessagesPerTurn = 100;
 
-export function createBacklog(parts: BacklogParts): Backlog {
+export function createBacklog(parts: BacklogParts) {
   const { time, faults, journal, history, nextAckId, settings, retentionMs, forwardDead } = parts;
   const { name, enableMessageOrdering } = settings();
   const site = { resource: name };
@@ -190,7 +154,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
   };
   return {
     ...consumers,
-    add(message) {
+    add(message: PubsubMessage): void {
       const isDuplicate = !settings().enableExactlyOnceDelivery && rollFault('duplicate', message);
       for (let copy = 0; copy < (isDuplicate ? 2 : 1); copy++) {
         const isFree = !enableMessageOrdering || message.orderingKey === '';
@@ -200,7 +164,8 @@ export function createBacklog(parts: BacklogParts): Backlog {
       }
       consumers.wake();
     },
-    acknowledge(ackId) {
+    /** Acks a delivery. Returns false, and changes nothing, for a stale or unknown ack id. */
+    acknowledge(ackId: string): boolean {
       const lease = leases.find(ackId);
       if (!lease) return acked.has(ackId);
       const { item } = lease;
@@ -227,14 +192,23 @@ export function createBacklog(parts: BacklogParts): Backlog {
       consumers.wake();
       return true;
     },
-    modifyDeadline(ackId, ms) {
+    /**
+     * Sets the ack deadline to `ms` from now; 0 is a nack. Returns false, and changes nothing, for
+     * a stale or unknown ack id.
+     */
+    modifyDeadline(ackId: string, ms: number): boolean {
       const lease = leases.find(ackId);
       if (!lease) return false;
       if (ms === 0) fail(lease, 'nacked');
       else leases.extend(lease, ms);
       return true;
     },
-    seek(isWanted, more) {
+    /**
+     * Resets the backlog for a seek. `more` adds the messages that a topic or snapshot has
+     * retained. Of all these messages, exactly those that pass `isWanted` become unacked and
+     * available. All outstanding deliveries end.
+     */
+    seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void {
       const isRetained = retainsAcked();
       const held = new Map(
         items
@@ -258,7 +232,12 @@ export function createBacklog(parts: BacklogParts): Backlog {
       consumers.wake();
     },
     unacked: () => items.unacked().map(({ message }) => message),
-    messages({ after = '0', limit = Number.POSITIVE_INFINITY } = {}) {
+    /**
+     * One page of unacked messages. Duplicates of a message stay on one page, which may then exceed
+     * the limit.
+     */
+    messages(part: Part<string> = {}): readonly BacklogMessage[] {
+      const { after = '0', limit = Number.POSITIVE_INFINITY } = part;
       const rest = items
         .unacked()
         .filter(({ message }) => Number(message.messageId) > Number(after));
@@ -273,7 +252,7 @@ export function createBacklog(parts: BacklogParts): Backlog {
       }));
     },
     size: items.size,
-    flow() {
+    flow(): Flow {
       const open = leases.all().filter((lease) => !isAbandoned(lease));
       const newestId = open.reduce(
         (newest, { item }) => Math.max(newest, Number(item.message.messageId)),
@@ -281,18 +260,26 @@ export function createBacklog(parts: BacklogParts): Backlog {
       );
       return { hasReady: queue.hasReady(), unanswered: open.length, newestId };
     },
+    /** Whether the ack deadline of any delivery is still running. */
     hasLeases: () => leases.all().length > 0,
-    expedite() {
+    /**
+     * Ends all back-offs and injected delays, and expires the leases that no consumer will answer.
+     * @returns whether there were any
+     */
+    expedite(): boolean {
       const abandoned = leases.all().filter(isAbandoned);
       // Expiring a delivery also ends the later deliveries of its ordering key, so skip those.
       for (const lease of abandoned) if (leases.find(lease.ackId) === lease) fail(lease, 'expired');
       return queue.endWaits() || abandoned.length > 0;
     },
+    /** Applies changed subscription or topic settings. */
     follow() {
       items.follow();
       consumers.wake();
     },
+    /** Deletes all messages, and ends their leases. */
     clear,
+    /** Cancels the timers and ends the leases, without deleting messages. */
     close() {
       for (const lease of leases.all()) leases.end(lease);
       queue.clear();

@@ -1,19 +1,17 @@
 import type { Item } from './items.ts';
-import { msOf } from './messages.ts';
+import { msOf, type PubsubMessage } from './messages.ts';
 
 /**
- * A dead letter's attributes, including those that name its source (`docs/internals/facts.md` A.5).
+ * A dead letter, with attributes that name its source (`docs/internals/facts.md` A.5).
  */
-export function deadLetterAttributes(
-  { message, failures }: Item,
-  subscription: string,
-): Record<string, string> {
+export function deadLetterOf({ message, failures }: Item, subscription: string): PubsubMessage {
   const [, project = '', , id = ''] = subscription.split('/');
-  return {
+  const attributes = {
     ...message.attributes,
     CloudPubSubDeadLetterSourceDeliveryCount: String(failures),
     CloudPubSubDeadLetterSourceSubscription: id,
     CloudPubSubDeadLetterSourceSubscriptionProject: project,
     CloudPubSubDeadLetterSourceTopicPublishTime: new Date(msOf(message.publishTime)).toISOString(),
   };
+  return { ...message, attributes };
 }

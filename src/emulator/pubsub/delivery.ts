@@ -21,8 +21,6 @@ export type Consumer = {
   expired?(): void;
 };
 
-export type Consumers = ReturnType<typeof createConsumers>;
-
 /**
  * Distributes messages round-robin: calls `take` for each consumer in turn, until no consumer gets
  * any more.

@@ -26,16 +26,9 @@ type Token = {
   readonly value: string;
   readonly at: number;
 };
-type Tokens = {
-  next(): Token;
-  /** Consumes the next token if it is this word or symbol, and returns whether it was. */
-  takes(value: string): boolean;
-  /** Consumes the next token, and throws unless it is this word or symbol. */
-  expect(value: string): void;
-  unexpected(wanted: string): Error;
-};
+type Tokens = ReturnType<typeof tokensOf>;
 
-function tokensOf(text: string): Tokens {
+function tokensOf(text: string) {
   const pattern =
     /\s*(?:(?<text>"(?:[^"\\]|\\.)*")|(?<word>\w[\w-]*)|(?<sign>!=|[:=.,()-])|(?<end>$))/y;
   const all: Token[] = [];
@@ -54,6 +47,7 @@ function tokensOf(text: string): Tokens {
     last = all[position++] ?? last;
     return last;
   };
+  /** Consumes the next token if it is this word or symbol, and returns whether it was. */
   const takes = (value: string) => {
     const token = all[position];
     const fits = token?.value === value && (token.kind === 'word' || token.kind === 'sign');
@@ -65,7 +59,8 @@ function tokensOf(text: string): Tokens {
   return {
     next,
     takes,
-    expect(value) {
+    /** Consumes the next token, and throws unless it is this word or symbol. */
+    expect(value: string): void {
       if (takes(value)) return;
       next();
       throw unexpected(`"${value}"`);

@@ -1,7 +1,6 @@
 import type { Http2Session } from 'node:http2';
 import type { Journal } from '../core/journal.ts';
 import { realTime, type Time } from '../core/time.ts';
-import { receipt } from './receipt.ts';
 
 /**
  * Lets a publish response reach the client before the messages are delivered, because tests compare
@@ -67,6 +66,29 @@ export function createHeadStart(time: Time, journal: Journal) {
      */
     over: (): Promise<void> | undefined => latest,
   };
+}
+
+const systemTime = realTime();
+
+/**
+ * How long to wait for a client's reply to a PING. A client that is blocked or paused in a debugger
+ * must not delay others.
+ */
+const pingTimeoutMs = 100;
+
+/**
+ * Resolves once the client has read everything sent so far, which its reply to an HTTP/2 PING
+ * proves.
+ */
+function receipt(connection: Http2Session): Promise<void> | undefined {
+  if (connection.destroyed) return undefined;
+  return new Promise((resolve) => {
+    const cancel = systemTime.after(pingTimeoutMs, resolve);
+    connection.ping(() => {
+      cancel();
+      resolve();
+    });
+  });
 }
 
 /**

@@ -1,13 +1,5 @@
 import type { Time } from '../core/time.ts';
 
-export type IdleTimer = {
-  /** Records a use, which restarts the idle period. */
-  touch(): void;
-  /** Applies a changed time to live. */
-  follow(): void;
-  stop(): void;
-};
-
 export type IdleParts = {
   readonly time: Time;
   /** The time to live; undefined if the resource never expires. */
@@ -21,9 +13,10 @@ export type IdleParts = {
  * Calls `expired` once a resource has been unused for its time to live. A use does not reset the
  * timer; the timer re-arms itself on firing if there was a use.
  */
-export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts): IdleTimer {
+export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts) {
   let usedAtMs = time.nowMs();
   let cancel = () => {};
+  /** Records a use, which restarts the idle period. */
   const touch = () => {
     usedAtMs = time.nowMs();
   };
@@ -34,6 +27,7 @@ export function idleTimer({ time, ttlMs, isInUse, expired }: IdleParts): IdleTim
     if (usedAtMs + ttl <= time.nowMs()) expired();
     else cancel = time.at(usedAtMs + ttl, checkIdle);
   };
+  /** Applies a changed time to live. */
   const follow = () => {
     cancel();
     checkIdle();

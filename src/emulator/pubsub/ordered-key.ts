@@ -6,30 +6,9 @@ import type { Item } from './items.ts';
  * redelivered, all later messages of its batch are redelivered too, even if they were acked
  * (`docs/internals/facts.md` A.6).
  */
-export type OrderedKey = {
-  add(item: Item): void;
-  /**
-   * Starts the key's next batch: passes its messages in order to `admit` until that rejects one,
-   * and returns the batch size. Takes nothing while a batch is outstanding or the key is paused.
-   */
-  takeBatch(most: number, admit: (item: Item) => boolean): number;
-  /** Call it after an ack. If the whole batch is acked, ends the batch and returns its messages. */
-  endBatch(): readonly Item[];
-  /**
-   * Removes a message permanently, for example a dead letter. If the rest of its batch is already
-   * acked, ends the batch and returns those messages.
-   */
-  dropped(item: Item): readonly Item[];
-  /** Requeues a message and all later messages of its batch, and returns them. */
-  failed(item: Item): readonly Item[];
-  /** Pauses delivery for the key. Each `wait` needs its own `resume`. */
-  wait(): void;
-  resume(): void;
-  isReady(): boolean;
-  isEmpty(): boolean;
-};
+export type OrderedKey = ReturnType<typeof orderedKey>;
 
-export function orderedKey(): OrderedKey {
+export function orderedKey() {
   const unseen = readyQueue<Item>(({ gone }) => gone);
   /** Messages to redeliver, which go before the messages that were never delivered. */
   let returned: readonly Item[] = [];
@@ -37,7 +16,7 @@ export function orderedKey(): OrderedKey {
   let batch: Item[] = [];
   let waits = 0;
 
-  const endBatch = () => {
+  const endBatch = (): readonly Item[] => {
     if (!batch.every(({ acked }) => acked)) return [];
     const over = batch;
     batch = [];
@@ -48,7 +27,11 @@ export function orderedKey(): OrderedKey {
   const isReady = () => waits === 0 && batch.length === 0 && !isEmpty();
   return {
     add: unseen.push,
-    takeBatch(most, admit) {
+    /**
+     * Starts the key's next batch: passes its messages in order to `admit` until that rejects one,
+     * and returns the batch size. Takes nothing while a batch is outstanding or the key is paused.
+     */
+    takeBatch(most: number, admit: (item: Item) => boolean): number {
       if (!isReady()) return 0;
       returned = returned.filter(({ gone }) => !gone);
       while (batch.length < most) {
@@ -61,18 +44,27 @@ export function orderedKey(): OrderedKey {
       returned = returned.slice(batch.length);
       return batch.length;
     },
+    /**
+     * Call it after an ack. If the whole batch is acked, ends the batch and returns its messages.
+     */
     endBatch,
-    dropped(item) {
+    /**
+     * Removes a message permanently, for example a dead letter. If the rest of its batch is already
+     * acked, ends the batch and returns those messages.
+     */
+    dropped(item: Item): readonly Item[] {
       batch = batch.filter((one) => one !== item);
       return endBatch();
     },
-    failed(item) {
+    /** Requeues a message and all later messages of its batch, and returns them. */
+    failed(item: Item): readonly Item[] {
       const index = batch.indexOf(item);
       if (index < 0) return [];
       const back = batch.splice(index);
       returned = [...back, ...returned];
       return back;
     },
+    /** Pauses delivery for the key. Each `wait` needs its own `resume`. */
     wait: () => {
       waits += 1;
     },

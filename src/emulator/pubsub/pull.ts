@@ -1,20 +1,22 @@
+import type { EventEmitter } from 'node:events';
 import type { RpcError } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 import type { Consumer, Delivery } from './delivery.ts';
-import type { Source } from './subscription.ts';
+import type { Subscription } from './subscription.ts';
 
 export type PullRequest = {
   readonly most: number;
   /** How long the pull waits for the first message. */
   readonly waitMs: number;
-  readonly cancelled: AbortSignal;
+  /** The gRPC call, which emits `cancelled`. */
+  readonly rpc: EventEmitter;
 };
 
 /** Serves one Pull: returns the available messages, or waits for the first to arrive. */
 export function pull(
-  source: Source,
+  source: Subscription,
   time: Time,
-  { most, waitMs, cancelled }: PullRequest,
+  { most, waitMs, rpc }: PullRequest,
 ): Promise<readonly Delivery[]> {
   const { backlog, calls, headStart, keyBatch, settings } = source;
   return new Promise((resolve, reject) => {
@@ -51,6 +53,6 @@ export function pull(
     // A pull that must not wait returns empty in a microtask. Messages that are already available
     // are delivered in an earlier microtask, so the pull still gets them.
     if (waitMs === 0) queueMicrotask(nothing);
-    cancelled.addEventListener('abort', nothing, { once: true });
+    rpc.once('cancelled', nothing);
   });
 }

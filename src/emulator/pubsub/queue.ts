@@ -3,44 +3,6 @@ import type { Time } from '../core/time.ts';
 import type { Item } from './items.ts';
 import { type OrderedKey, orderedKey } from './ordered-key.ts';
 
-/**
- * A subscription's messages that await delivery: one FIFO queue for unordered messages, and one for
- * each ordering key.
- */
-export type Queue = {
-  /** Appends a message to its queue. `delayMs` delays the message and its whole ordering key. */
-  push(item: Item, delayMs?: number): void;
-  /**
-   * Passes the deliverable messages in order to `admit`, one batch per ordering key, until `admit`
-   * rejects a message.
-   */
-  offer(keyBatch: number, admit: (item: Item) => boolean): void;
-  /**
-   * Records an ack. Returns the acked messages that can now be deleted, because no redelivery of an
-   * earlier message with their ordering key can bring them back.
-   */
-  acked(item: Item): readonly Item[];
-  /** Removes a message permanently. Returns the acked messages that can now be deleted. */
-  dropped(item: Item): readonly Item[];
-  /**
-   * Requeues a delivered message for redelivery after `delayMs`, together with the later
-   * outstanding messages of its ordering key. `back` lists the requeued messages, and `over` the
-   * earlier, acked messages of the same batch that can now be deleted.
-   */
-  returned(
-    item: Item,
-    delayMs: number,
-  ): { readonly back: readonly Item[]; readonly over: readonly Item[] };
-  /** Whether a message may go out now. */
-  hasReady(): boolean;
-  /**
-   * Ends all redelivery back-offs and injected delays now.
-   * @returns whether there were any
-   */
-  endWaits(): boolean;
-  clear(): void;
-};
-
 export type QueueParts = {
   readonly time: Time;
   readonly isOrdered: boolean;
@@ -48,7 +10,11 @@ export type QueueParts = {
   readonly wake: () => void;
 };
 
-export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
+/**
+ * A subscription's messages that await delivery: one FIFO queue for unordered messages, and one for
+ * each ordering key.
+ */
+export function createQueue({ time, isOrdered, wake }: QueueParts) {
   let ready = readyQueue<Item>(({ gone }) => gone);
   const keys = new Map<string, OrderedKey>();
   const readyKeys = new Set<string>();
@@ -86,7 +52,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
   };
 
   return {
-    push(item, delayMs = 0) {
+    /** Appends a message to its queue. `delayMs` delays the message and its whole ordering key. */
+    push(item: Item, delayMs = 0) {
       const name = nameOf(item);
       if (name === '') return append(item, delayMs);
       const key = keys.getOrInsertComputed(name, orderedKey);
@@ -94,7 +61,11 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       hold(name, key, delayMs);
       updateReadiness(name, key);
     },
-    offer(keyBatch, admit) {
+    /**
+     * Passes the deliverable messages in order to `admit`, one batch per ordering key, until
+     * `admit` rejects a message.
+     */
+    offer(keyBatch: number, admit: (item: Item) => boolean): void {
       for (const name of readyKeys) {
         const key = keys.get(name);
         const taken = key?.takeBatch(keyBatch, admit);
@@ -105,7 +76,11 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       }
       for (let next = ready.peek(); next && admit(next); next = ready.peek()) ready.take();
     },
-    acked(item) {
+    /**
+     * Records an ack. Returns the acked messages that can now be deleted, because no redelivery of
+     * an earlier message with their ordering key can bring them back.
+     */
+    acked(item: Item): readonly Item[] {
       const name = nameOf(item);
       const key = keys.get(name);
       if (!key) return [item];
@@ -113,7 +88,8 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       updateReadiness(name, key);
       return over;
     },
-    dropped(item) {
+    /** Removes a message permanently. Returns the acked messages that can now be deleted. */
+    dropped(item: Item): readonly Item[] {
       const name = nameOf(item);
       const key = keys.get(name);
       if (!key) {
@@ -126,7 +102,12 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       updateReadiness(name, key);
       return over;
     },
-    returned(item, delayMs) {
+    /**
+     * Requeues a delivered message for redelivery after `delayMs`, together with the later
+     * outstanding messages of its ordering key. `back` lists the requeued messages, and `over` the
+     * earlier, acked messages of the same batch that can now be deleted.
+     */
+    returned(item: Item, delayMs: number): { back: readonly Item[]; over: readonly Item[] } {
       const name = nameOf(item);
       const key = keys.get(name);
       if (!key) {
@@ -139,11 +120,16 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       updateReadiness(name, key);
       return { back, over };
     },
-    hasReady() {
+    /** Whether a message may go out now. */
+    hasReady(): boolean {
       for (const name of readyKeys) if (keys.get(name)?.isReady()) return true;
       return ready.peek() !== undefined;
     },
-    endWaits() {
+    /**
+     * Ends all redelivery back-offs and injected delays now.
+     * @returns whether there were any
+     */
+    endWaits(): boolean {
       const waits = [...timers];
       for (const [cancel, end] of waits) {
         cancel();
@@ -151,7 +137,7 @@ export function createQueue({ time, isOrdered, wake }: QueueParts): Queue {
       }
       return waits.length > 0;
     },
-    clear() {
+    clear(): void {
       for (const cancel of timers.keys()) cancel();
       timers.clear();
       keys.clear();

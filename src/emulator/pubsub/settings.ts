@@ -52,7 +52,8 @@ const duration = (seconds: number): Duration => ({ seconds: String(seconds), nan
 
 /** Validates subscription settings, and fills in defaults (`docs/internals/facts.md` A.3, A.5). */
 export function normalized(asked: SubscriptionSettings): SubscriptionSettings {
-  refuseUnsupported(asked);
+  refuseTransforms(asked);
+  checkPushConfig(asked.pushConfig);
   const retention = asked.messageRetentionDuration ?? duration(7 * day);
   const ackDeadlineSeconds = asked.ackDeadlineSeconds || 10;
   within('ack_deadline_seconds', ackDeadlineSeconds, ranges.ackDeadlineSeconds);
@@ -88,11 +89,9 @@ function checkDuration(
 export const checkRetention = (retention: Duration | null): void =>
   checkDuration('message_retention_duration', retention, ranges.retentionSeconds);
 
-function refuseUnsupported(asked: SubscriptionSettings): void {
-  const given = asked as SubscriptionSettings & Record<string, unknown>;
-  if (Array.isArray(given.messageTransforms) && given.messageTransforms.length > 0)
+export function refuseTransforms(asked: Readonly<Record<string, unknown>>): void {
+  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0)
     throw unimplemented('message transforms');
-  checkPushConfig(asked.pushConfig);
 }
 
 /** Messages are pulled, pushed, or written to one other service. */

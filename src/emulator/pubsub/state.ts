@@ -50,8 +50,7 @@ export function createState(parts: StateParts) {
       history,
       headStart,
       serials,
-      publishDead: (topic, { message }, attributes) =>
-        topics.forward(topic, { ...message, attributes }),
+      publishDead: topics.forward,
       topicRetention: topics.retention,
       expired: unsubscribe,
     });

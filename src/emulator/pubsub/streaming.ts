@@ -14,7 +14,7 @@ import { createHeldAnswers } from './head-start.ts';
 import { within } from './ranges.ts';
 import { checkMade } from './serials.ts';
 import type { LimitLifetime } from './stream-lifetime.ts';
-import type { Source } from './subscription.ts';
+import type { Subscription } from './subscription.ts';
 
 export type StreamingPullRequest = {
   readonly subscription: string;
@@ -29,7 +29,7 @@ export type StreamingPullRequest = {
 
 export type PullStream = ServerDuplexStream<StreamingPullRequest, object>;
 export type StreamParts = CallParts & {
-  readonly find: (subscription: string) => Source;
+  readonly find: (subscription: string) => Subscription;
   /** Absent if streams stay open. */
   readonly limitLifetime: LimitLifetime | undefined;
 };
@@ -80,7 +80,10 @@ export function openStream(call: PullStream, parts: StreamParts): void {
 }
 
 type OpenStream = { start(): void; proceed(request: StreamingPullRequest): void; close(): void };
-type OpenParts = StreamParts & { readonly source: Source; readonly end: (error: unknown) => void };
+type OpenParts = StreamParts & {
+  readonly source: Subscription;
+  readonly end: (error: unknown) => void;
+};
 
 function createStream(call: PullStream, first: StreamingPullRequest, parts: OpenParts): OpenStream {
   const { source, end, faults } = parts;

@@ -1,4 +1,4 @@
-import type { ServerUnaryCall } from '@grpc/grpc-js';
+import type { EventEmitter } from 'node:events';
 import { type CallParts, invalidArgument, overLimit } from '../core/grpc.ts';
 import { listPage, type Paging } from '../core/paging.ts';
 import { type StaleAnswer, staleAckIds } from './exactly-once.ts';
@@ -11,6 +11,7 @@ import { deadlineMsOf } from './streaming.ts';
 import type { Subscription } from './subscription.ts';
 
 type Named = { readonly subscription: string };
+type Pull = Named & { readonly maxMessages: number; readonly returnImmediately: boolean };
 type AckIds = Named & { readonly ackIds: readonly string[] };
 
 /**
@@ -78,29 +79,14 @@ export function subscriberMethods(
       change(updated(settings(), { ...settings(), pushConfig }, ['push_config']));
       return {};
     },
-    Pull: async (
-      {
-        subscription,
-        maxMessages,
-        returnImmediately,
-      }: Named & { maxMessages: number; returnImmediately: boolean },
-      call: ServerUnaryCall<unknown, unknown>,
-    ) => {
+    Pull: async ({ subscription, maxMessages, returnImmediately }: Pull, rpc: EventEmitter) => {
       if (maxMessages <= 0)
         throw invalidArgument(`max_messages is ${maxMessages}; it must be above 0`);
       const source = find(subscription);
       source.checkPull();
       if (faults.roll('empty-pull', { resource: subscription })) return { receivedMessages: [] };
-      const cancelled = new AbortController();
-      call.on('cancelled', () => cancelled.abort());
       const waitMs = returnImmediately ? 0 : pullWaitMs;
-      return {
-        receivedMessages: await pull(source, time, {
-          most: maxMessages,
-          waitMs,
-          cancelled: cancelled.signal,
-        }),
-      };
+      return { receivedMessages: await pull(source, time, { most: maxMessages, waitMs, rpc }) };
     },
     Acknowledge: ({ subscription, ackIds }: AckIds) => {
       const found = find(subscription);

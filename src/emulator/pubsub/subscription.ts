@@ -1,61 +1,28 @@
 import { failedPrecondition, type RpcError } from '../core/grpc.ts';
 import type { Journal } from '../core/journal.ts';
-import { type Backlog, createBacklog } from './backlog.ts';
-import { deadLetterAttributes } from './dead-letter.ts';
+import { createBacklog } from './backlog.ts';
+import { deadLetterOf } from './dead-letter.ts';
 import { parseFilter } from './filter.ts';
-import type { HeadStart } from './head-start.ts';
 import { idleTimer } from './idle.ts';
-import type { Item } from './items.ts';
 import { msOf, type PubsubMessage } from './messages.ts';
 import { OpenCalls } from './open-calls.ts';
 import { type PushParts, startPush } from './push.ts';
 import type { Serials } from './serials.ts';
 import type { Duration, SubscriptionSettings } from './settings.ts';
 
-/** The part of a subscription that a StreamingPull or a Pull uses. */
-export type Source = {
-  readonly backlog: Backlog;
-  readonly settings: () => SubscriptionSettings;
-  /** How many messages of one ordering key a stream or a pull may have at once. */
-  readonly keyBatch: number;
-  readonly headStart: HeadStart;
-  readonly calls: OpenCalls;
-  /** Records a use, which postpones the subscription's expiry. */
-  touch(): void;
-};
-
-export type Subscription = Source & {
-  /** Adds a message to the backlog if it is from the subscription's topic and passes the filter. */
-  offer(topic: string, message: PubsubMessage): void;
-  change(settings: SubscriptionSettings): void;
-  /**
-   * Seeks the subscription (`docs/internals/facts.md` A.5). `more` adds the messages that a topic
-   * or snapshot has retained. Messages that pass the filter and `isWanted` become unacked.
-   */
-  seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void;
-  /** @throws FAILED_PRECONDITION if the subscription is detached */
-  checkAttached(): void;
-  /** @throws FAILED_PRECONDITION for a push subscription or a detached subscription */
-  checkPull(): void;
-  endCalls(error: RpcError): void;
-  /** Stops pushes and timers, and ends open calls with the error. The messages are kept. */
-  close(error: RpcError): void;
-};
+export type Subscription = ReturnType<typeof createSubscription>;
 
 export type SubscriptionParts = Omit<PushParts, 'settings' | 'acked'> & {
   readonly journal: Journal;
   readonly serials: Serials;
   readonly keyBatch: number;
-  readonly publishDead: (topic: string, item: Item, attributes: Record<string, string>) => boolean;
+  readonly publishDead: (topic: string, message: PubsubMessage) => boolean;
   readonly topicRetention: (topic: string) => Duration | null;
   readonly expired: (subscription: string) => void;
 };
 
 /** Creates a subscription, and loads any of its messages that were saved in the data folder. */
-export function createSubscription(
-  initial: SubscriptionSettings,
-  parts: SubscriptionParts,
-): Subscription {
+export function createSubscription(initial: SubscriptionSettings, parts: SubscriptionParts) {
   const { time, serials, keyBatch, publishDead, topicRetention, expired } = parts;
   const { name } = initial;
   let current = initial;
@@ -69,7 +36,7 @@ export function createSubscription(
     retentionMs: () => longestMs(current.messageRetentionDuration, topicRetention(current.topic)),
     forwardDead: (item) =>
       current.deadLetterPolicy !== null &&
-      publishDead(current.deadLetterPolicy.deadLetterTopic, item, deadLetterAttributes(item, name)),
+      publishDead(current.deadLetterPolicy.deadLetterTopic, deadLetterOf(item, name)),
   });
   const idle = idleTimer({
     time,
@@ -96,13 +63,17 @@ export function createSubscription(
     backlog,
     calls,
     headStart: parts.headStart,
+    /** How many messages of one ordering key a stream or a pull may have at once. */
     keyBatch,
     settings,
-    offer(topic, message) {
+    /**
+     * Adds a message to the backlog if it is from the subscription's topic and passes the filter.
+     */
+    offer(topic: string, message: PubsubMessage): void {
       if (current.topic === topic && !current.detached && matches(message.attributes))
         backlog.add(message);
     },
-    change(next) {
+    change(next: SubscriptionSettings): void {
       current = next;
       updatePush();
       idle.follow();
@@ -113,21 +84,29 @@ export function createSubscription(
         endCalls(detachedError());
       }
     },
-    seek(isWanted, more) {
+    /**
+     * Seeks the subscription (`docs/internals/facts.md` A.5). `more` adds the messages that a topic
+     * or snapshot has retained. Messages that pass the filter and `isWanted` become unacked.
+     */
+    seek(isWanted: (message: PubsubMessage) => boolean, more: readonly PubsubMessage[]): void {
       backlog.seek(
         isWanted,
         more.filter(({ attributes }) => matches(attributes)),
       );
     },
+    /** Records a use, which postpones the subscription's expiry. */
     touch: idle.touch,
+    /** @throws FAILED_PRECONDITION if the subscription is detached */
     checkAttached,
+    /** @throws FAILED_PRECONDITION for a push subscription or a detached subscription */
     checkPull() {
       checkAttached();
       if (stopPush)
         throw failedPrecondition('the subscription pushes its messages; it cannot be pulled');
     },
     endCalls,
-    close(error) {
+    /** Stops pushes and timers, and ends open calls with the error. The messages are kept. */
+    close(error: RpcError): void {
       stopPush?.();
       endCalls(error);
       idle.stop();

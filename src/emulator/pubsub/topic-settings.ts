@@ -1,6 +1,6 @@
-import { invalidArgument, unimplemented } from '../core/grpc.ts';
+import { invalidArgument } from '../core/grpc.ts';
 import { checkedIngestion, type IngestionSettings } from './ingestion.ts';
-import { checkRetention, type Duration } from './settings.ts';
+import { checkRetention, type Duration, refuseTransforms } from './settings.ts';
 import type { SchemaSettings } from './topic-schema.ts';
 
 /** The topic fields that the emulator uses, in their wire format. */
@@ -16,8 +16,7 @@ export type TopicSettings = {
 /** Validates topic settings, except the schema, and fills in the fields that the service sets. */
 export function normalizedTopic(asked: TopicSettings): TopicSettings {
   checkKey(asked.kmsKeyName);
-  if (Array.isArray(asked.messageTransforms) && asked.messageTransforms.length > 0)
-    throw unimplemented('message transforms');
+  refuseTransforms(asked);
   checkRetention(asked.messageRetentionDuration);
   const ingestion = asked.ingestionDataSourceSettings;
   return {

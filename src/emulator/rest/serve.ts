@@ -5,8 +5,9 @@ import protojson from 'protobufjs/ext/protojson.js';
 import { parseExactly } from '../../shared/core/schemas/proto-json.ts';
 import { detailsAsJson } from '../core/error-info.ts';
 import {
+  type HandledMethod,
   invalidArgument,
-  type ProtoMethod,
+  methodsOf,
   type Registry,
   RpcError,
   status,
@@ -16,14 +17,7 @@ import {
 import { readJsonBody } from '../core/json-body.ts';
 import type { Identity } from '../core/oidc.ts';
 import { requestOf } from './request.ts';
-import { findRoute, type Route, routesOf } from './routes.ts';
-
-/** A gRPC method handler, unary or server-streaming. */
-type Handler = (
-  call: object,
-  answer: (error: Partial<grpc.StatusObject> | null, response: object) => void,
-) => void;
-type Served = Route & { readonly method: ProtoMethod; readonly handle: Handler };
+import { findRoute, routesOf } from './routes.ts';
 
 /** An access token needs one of these scopes to publish. */
 const scopes = [
@@ -59,14 +53,9 @@ export function serveRest(
   register: (server: Registry) => void,
   identity: Identity,
 ): RequestListener {
-  const routes: Served[] = [];
-  register({
-    addService(definition, handlers) {
-      for (const [name, method] of Object.entries(definition) as [string, ProtoMethod][])
-        for (const route of routesOf(method.proto))
-          routes.push({ ...route, method, handle: handlers[name] as Handler });
-    },
-  });
+  const routes = methodsOf(register).flatMap((method) =>
+    routesOf(method.proto).map((route) => ({ ...route, method })),
+  );
 
   const answer = async (request: IncomingMessage, response: ServerResponse): Promise<unknown> => {
     const { url = '', headers } = request;
@@ -74,16 +63,9 @@ export function serveRest(
     // Java's HTTP client cannot send PATCH, so it uses this header.
     const override = request.method === 'POST' ? headers['x-http-method-override'] : undefined;
     const { route, named } = findRoute(routes, String(override ?? request.method), path);
-    const {
-      proto,
-      requestStream,
-      responseStream,
-      requestType,
-      responseType,
-      requestDeserialize,
-      responseSerialize,
-    } = route.method;
-    if (requestStream)
+    const { method } = route;
+    const { proto, requestType, responseType } = method;
+    if (method.requestStream)
       throw unimplemented(
         `${proto.name} over REST; it takes a stream of requests, which needs gRPC`,
       );
@@ -99,14 +81,14 @@ export function serveRest(
     });
     // Encode and decode the request and the responses, so that they are exactly as over gRPC.
     const answers = await callHandler(
-      route.handle,
-      requestDeserialize(Buffer.from(requestType.encode(asked).finish())),
+      method,
+      method.requestDeserialize(Buffer.from(requestType.encode(asked).finish())),
       response,
     );
     const json = answers.map((one) =>
-      protojson.toJson(responseType, responseType.decode(responseSerialize(one))),
+      protojson.toJson(responseType, responseType.decode(method.responseSerialize(one))),
     );
-    return responseStream ? json : json[0];
+    return method.responseStream ? json : json[0];
   };
 
   return (request, response) => {
@@ -148,7 +130,7 @@ function parseBody(bytes: Buffer): unknown {
  * that a waiting pull does not lease a message that nobody receives.
  */
 function callHandler(
-  handle: Handler,
+  { handle }: HandledMethod,
   request: object,
   response: ServerResponse,
 ): Promise<readonly object[]> {

@@ -2,8 +2,6 @@ import { once } from 'node:events';
 import { createServer, type IncomingMessage, request, type ServerResponse } from 'node:http';
 import type { AddressInfo } from 'node:net';
 
-export type AppEngineFront = { readonly url: string; close(): Promise<void> };
-
 /** Headers that are not forwarded: those that only App Engine may set, and hop-by-hop headers. */
 const strippedHeaders = /^(x-appengine-.*|x-google-.*|connection|keep-alive|upgrade)$/i;
 
@@ -11,17 +9,13 @@ const strippedHeaders = /^(x-appengine-.*|x-google-.*|connection|keep-alive|upgr
  * Emulates the public front end of an App Engine app on loopback: a proxy that strips the headers
  * that outside callers may not set.
  */
-export async function createAppEngineFront({
-  target,
-}: {
-  target: string;
-}): Promise<AppEngineFront> {
+export async function createAppEngineFront({ target }: { target: string }) {
   const server = createServer((incoming, answer) => forward(incoming, answer, target));
   await once(server.listen(0, '127.0.0.1'), 'listening');
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
     close: () =>
-      new Promise((resolve) => {
+      new Promise<void>((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();
       }),

@@ -14,6 +14,11 @@ const maxSize = 1000;
 
 /** The task handlers of CloudTasks, keyed by RPC name. */
 export function createTaskMethods(queues: Queues, newId: () => string, time: Time) {
+  const find = (name: string, gone?: typeof notFound) => {
+    const { queue, id } = parseTask(name);
+    const owner = queues.find(queue);
+    return { owner, task: owner.find(id, gone) };
+  };
   return {
     CreateTask({
       parent,
@@ -41,25 +46,19 @@ export function createTaskMethods(queues: Queues, newId: () => string, time: Tim
       queue.add(task);
       return message;
     },
-    GetTask({ name, responseView }: Named & Viewed) {
-      const { queue, id } = parseTask(name);
-      return taskMessage(queues.find(queue).find(id), responseView);
-    },
+    GetTask: ({ name, responseView }: Named & Viewed) => taskMessage(find(name).task, responseView),
     ListTasks({ parent, responseView, ...paging }: { parent: string } & Viewed & Paging) {
       const all = queues.find(parent).tasks();
       const { items, nextPageToken } = pageByName(all, ({ name }) => name, paging, { maxSize });
       return { tasks: items.map((task) => taskMessage(task, responseView)), nextPageToken };
     },
     DeleteTask({ name }: Named) {
-      const { queue, id } = parseTask(name);
-      const owner = queues.find(queue);
-      owner.remove(owner.find(id, notFound));
+      const { owner, task } = find(name, notFound);
+      owner.remove(task);
       return {};
     },
     RunTask({ name, responseView }: Named & Viewed) {
-      const { queue, id } = parseTask(name);
-      const owner = queues.find(queue);
-      const task = owner.find(id, notFound);
+      const { owner, task } = find(name, notFound);
       owner.run(task);
       return taskMessage(task, responseView);
     },

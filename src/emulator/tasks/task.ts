@@ -1,5 +1,5 @@
 import type { status } from '@grpc/grpc-js';
-import { type Seconds, toSeconds } from './instant.ts';
+import { toSeconds } from './instant.ts';
 import type { Routing } from './queue-settings.ts';
 
 export type Method =
@@ -81,12 +81,10 @@ export function taskMessage(task: Task, view: View) {
 }
 
 function attemptMessage({ scheduledAtMs, dispatchedAtMs, respondedAtMs, answer }: Attempt) {
-  const time = (ms: number | undefined): Seconds | null =>
-    ms === undefined ? null : toSeconds(ms);
   return {
-    scheduleTime: time(scheduledAtMs),
-    dispatchTime: time(dispatchedAtMs),
-    responseTime: time(respondedAtMs),
+    scheduleTime: toSeconds(scheduledAtMs),
+    dispatchTime: toSeconds(dispatchedAtMs),
+    responseTime: respondedAtMs === undefined ? null : toSeconds(respondedAtMs),
     responseStatus: answer ?? null,
   };
 }

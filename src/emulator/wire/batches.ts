@@ -1,14 +1,6 @@
 import { afterTurns } from '../core/time.ts';
 
-export type Batches = {
-  /**
-   * Runs a call's handler after all earlier handlers. Calls are handled in batches, so the handler
-   * runs immediately unless the current batch is full.
-   */
-  run(handle: () => void): void;
-  /** Drops the waiting handlers. */
-  close(): void;
-};
+export type Batches = ReturnType<typeof createBatches>;
 
 const minBatchSize = 8;
 
@@ -23,7 +15,7 @@ const turnsPerResponse = 3;
  * so that client and emulator work in parallel. If all calls were answered at once, the next calls
  * would arrive as another burst, and each side would be idle half of the time.
  */
-export function createBatches(): Batches {
+export function createBatches() {
   const waiting: (() => void)[] = [];
   let handled = 0;
   /**
@@ -39,13 +31,18 @@ export function createBatches(): Batches {
     for (let count = 0; count < handled; count++) releaseOne();
   };
   return {
-    run(handle) {
+    /**
+     * Runs a call's handler after all earlier handlers. Calls are handled in batches, so the
+     * handler runs immediately unless the current batch is full.
+     */
+    run(handle: () => void) {
       if (handled >= minBatchSize) return void waiting.push(handle);
       if (handled++ === 0) afterTurns(turnsPerResponse - 1, next);
       if (waiting.length === 0) return handle();
       waiting.push(handle);
       releaseOne();
     },
+    /** Drops the waiting handlers. */
     close: () => void waiting.splice(0),
   };
 }

@@ -1,18 +1,13 @@
 import { EventEmitter } from 'node:events';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
-import { type ProtoMethod, RpcError, status, wireError } from '../core/grpc.ts';
+import { type HandledMethod, RpcError, status, wireError } from '../core/grpc.ts';
 import type { Time } from '../core/time.ts';
 import type { Batches } from './batches.ts';
 import { free, takeBody } from './bodies.ts';
 import { acceptedEncodings, FrameReader } from './frames.ts';
 import { type Ending, responseHeaders, timeoutMsOf, trailersOf } from './headers.ts';
 
-export type ServedMethod = ProtoMethod & {
-  readonly handle: (
-    call: WireCall,
-    answer: (error: Ending | null, response: object) => void,
-  ) => void;
-};
+export type ServedMethod = HandledMethod<WireCall>;
 
 const ok: Ending = { code: status.OK };
 const withTrailers = { waitForTrailers: true, sendDate: false };

@@ -1,9 +1,9 @@
 import { createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
-import { type ProtoMethod, type Registry, unimplemented, wireError } from '../core/grpc.ts';
+import { methodsOf, type Registry, unimplemented, wireError } from '../core/grpc.ts';
 import { realTime } from '../core/time.ts';
 import { createBatches } from './batches.ts';
-import { refuse, type ServedMethod, WireCall } from './call.ts';
+import { refuse, WireCall } from './call.ts';
 
 /** Stream errors need no handling: a failed stream also closes, which cancels its call. */
 const ignore = () => {};
@@ -23,16 +23,7 @@ const unlimitedResets = { streamResetBurst: 1e9, streamResetRate: 1e9 };
 
 /** A gRPC server built directly on Node's HTTP/2, which handles flow control and pings. */
 export function serveGrpc(register: (server: Registry) => void) {
-  const methods = new Map<string, ServedMethod>();
-  register({
-    addService(definition, handlers) {
-      for (const [name, method] of Object.entries(definition))
-        methods.set(method.path, {
-          ...(method as ProtoMethod),
-          handle: handlers[name] as unknown as ServedMethod['handle'],
-        });
-    },
-  });
+  const methods = new Map(methodsOf(register).map((method) => [method.path, method]));
   // Deadlines use the system clock, even under manual time.
   const systemTime = realTime();
   const batches = createBatches();
