@@ -1,20 +1,14 @@
 import type { Operator } from '../operator/operator.ts';
 import { notWokenText } from '../operator/streams/blocked-streams.ts';
-import type { RunningSubscription } from '../runtime/consume/subscription.ts';
 import { ToolkitError } from '../shared/core/errors.ts';
 import type { Log } from '../shared/core/ports.ts';
-
-type Asked = {
-  readonly consumer: string;
-  readonly cause: string | undefined;
-  readonly own: RunningSubscription | undefined;
-};
 
 /** `streams.resumeAll`. @throws INVALID_SETTINGS, STORE_UNAVAILABLE */
 export async function resumeAll(
   { streams }: Operator,
   log: Log,
-  { consumer, cause, own }: Asked,
+  { consumer, own }: Awaited<ReturnType<Operator['names']['target']>>,
+  cause: string | undefined,
 ): Promise<number> {
   const plan = await streams.plan('resume', { consumer, cause });
   let firstFailure = '';

@@ -111,7 +111,7 @@ export async function readableSubscription(
 export async function withStoredIfAny(
   runtime: TopicContext,
   subscription: DeadLetterSubscription,
-  topic: string | undefined,
+  topic?: string,
 ): Promise<DeadLetterSubscription> {
   if (!(await hasDeadLetterStore(runtime))) return subscription;
   return withStoredLetters(await letterStorePartsOf(runtime), subscription, {

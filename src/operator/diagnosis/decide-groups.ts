@@ -50,10 +50,7 @@ type Found = {
 };
 
 /** The groups, the most urgent first, and the problems that are in no group. */
-export function groupProblems(found: Found): {
-  readonly groups: readonly CauseGroup[];
-  readonly others: readonly Problem[];
-} {
+export function groupProblems(found: Found) {
   const urgencyOf = ({ cause }: Grouped<Member>) => kindsByUrgency.indexOf(cause.kind);
   const groups = groupByCause([
     ...blockedIn(found),

@@ -8,11 +8,7 @@ const word = (name: string, placeholder: string): string =>
   /^[A-Za-z][\w.:~+%/-]*$/.test(name) ? name : placeholder;
 
 /** `command` creates a subscription that receives no messages, and so runs only the stored work. */
-export function describeUnowned(work: UnownedWork): {
-  readonly summary: string;
-  readonly advice: string;
-  readonly command?: string;
-} {
+export function describeUnowned(work: UnownedWork) {
   const { consumer, subscription, project, topic, kinds, newConsumer, successor } = work;
   const lost = `nothing runs what it stored for the consumer ${quotedConsumer(consumer)}: ${kinds.join(', ')}.`;
   const subscribe = `subscribe to ${quotedConsumer(subscription)} with { consumer: ${quotedConsumer(consumer)} }`;

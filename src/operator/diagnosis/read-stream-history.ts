@@ -1,31 +1,15 @@
-import type { CounterRow } from '../../shared/backends/store/inspection.ts';
 import { unlessUnreadable } from '../../shared/core/errors.ts';
 import { checkedKey } from '../../shared/core/message.ts';
 import { publishedNameOf } from '../../shared/fifo/stream-names.ts';
 import { isSameTopic, streamOfTopic } from '../../shared/outbox/decide.ts';
 import { isOwnConsumer, longestUnswept } from '../names/read-consumers.ts';
-import type { StreamMessage } from './decide-stream-messages.ts';
 import type { MessageOptions } from './read-message.ts';
 import { type ListedStream, readListedStream, readUnconsumed } from './read-stream-messages.ts';
 import { beginReading, type Reading } from './reading.ts';
-import type { ReadResult, Sources } from './sources.ts';
+import type { Sources } from './sources.ts';
 
 /** What is stored about a stream, for all its consumers. */
-export type StreamHistory = {
-  readonly stream: string;
-  /** The publisher's counter; `undefined` if it is not in this database. */
-  readonly numbering: CounterRow | undefined;
-  /** The names that the stream has on further topics. */
-  readonly otherNames: readonly string[];
-  /** One for each consumer and origin. */
-  readonly consumers: readonly ListedStream[];
-  /** The latest messages, if the stream has no consumer. Empty if only one consumer was looked for. */
-  readonly unconsumed: readonly StreamMessage[];
-  /** The consumers for which the reads did not suffice, with their last sequence numbers. */
-  readonly unchecked: readonly { readonly consumer: string; readonly last: number | undefined }[];
-  /** There may be consumers that were not found. */
-  readonly hasMoreConsumers: boolean;
-};
+export type StreamHistory = NonNullable<Awaited<ReturnType<typeof readStreamHistory>>['found']>;
 
 /** What one consumer's list usually takes at most. */
 const listReads = 90;
@@ -40,7 +24,7 @@ export async function readStreamHistory(
   sources: Sources,
   name: string,
   { consumer: only, reads = 5_000 }: MessageOptions = {},
-): Promise<ReadResult & { readonly found: StreamHistory | undefined }> {
+) {
   const reading = beginReading(sources);
   const stream = await findStream(reading, checkedKey(name, 'the key'), only, reads);
   if (!stream) return { found: undefined, ...reading.summary() };
@@ -63,14 +47,20 @@ export async function readStreamHistory(
   const published = publishedNameOf(stream.name);
   const found = {
     stream: stream.name,
+    /** The publisher's counter; `undefined` if it is not in this database. */
     numbering,
+    /** The names that the stream has on further topics. */
     otherNames: numbering ? await otherNamesOf(reading, published) : [],
+    /** One for each consumer and origin. */
     consumers,
+    /** The latest messages, if it has no consumer. Empty if only one consumer was looked for. */
     unconsumed:
       numbering && positions.length === 0 && only === undefined
         ? await readUnconsumed(reading, published, numbering)
         : [],
+    /** The consumers for which the reads did not suffice, with their last sequence numbers. */
     unchecked,
+    /** There may be consumers that were not found. */
     hasMoreConsumers,
   };
   const summary = reading.summary();

@@ -1,6 +1,5 @@
 import type {
   ConsumerStream,
-  Count,
   CounterRow,
   ParkedRow,
 } from '../../shared/backends/store/inspection.ts';
@@ -14,7 +13,7 @@ import { type Head, readHead } from './read-head.ts';
 import { readFurtherOrigins } from './read-origins.ts';
 import { readStreamLetters } from './read-stream-letters.ts';
 import { beginReading, type Reading } from './reading.ts';
-import { maxCounted, type ReadResult, type Sources } from './sources.ts';
+import { maxCounted, type Sources } from './sources.ts';
 
 /**
  * The state of one sequence number for a consumer. `skipped`: skipped, discarded, diverted, or
@@ -31,21 +30,7 @@ export type SequenceState = { readonly seq: number } & (
 /** A consumer's position in a stream. */
 export type ConsumerPosition = Readonly<ReturnType<typeof positionOf>>;
 
-export type StreamReport = ReadResult & {
-  readonly consumer: string;
-  readonly stream: string;
-  /** The publisher's counter; `undefined` if it is not in this database. */
-  readonly numbering: CounterRow | undefined;
-  /** `undefined` if the consumer has no cursor in the stream. */
-  readonly position: ConsumerPosition | undefined;
-  readonly diagnosis: Diagnosis;
-  /** The key of the next message, if known. */
-  readonly key: string | undefined;
-  /** From `last` − 20 to `last` + 50, as far as there are sequence numbers. */
-  readonly squares: readonly SequenceState[];
-  /** Includes the next message, if that is parked. */
-  readonly parked: Count;
-};
+export type StreamReport = Awaited<ReturnType<typeof readStream>>;
 
 const [before, behind] = [20, 50];
 
@@ -67,11 +52,7 @@ export async function diagnoseStream(
  * @throws MALFORMED_MESSAGE for an invalid name; RECORD_UNREADABLE for a cursor that a later
  * version wrote; STORE_UNAVAILABLE
  */
-export async function readStream(
-  sources: Sources,
-  consumer: string,
-  stream: string,
-): Promise<StreamReport> {
+export async function readStream(sources: Sources, consumer: string, stream: string) {
   const reading = beginReading(sources);
   const [head, parked] = await Promise.all([
     readWithOrigins(reading, { consumer, stream }, behind),
@@ -80,11 +61,16 @@ export async function readStream(
   return {
     consumer,
     stream,
+    /** The publisher's counter; `undefined` if it is not in this database. */
     numbering: numberingOf(head),
+    /** `undefined` if the consumer has no cursor in the stream. */
     position: head.cursor && positionOf(head.cursor),
     diagnosis: reading.withNotChecked(diagnose(head)),
+    /** The key of the next message, if known. */
     key: head.key,
+    /** From `last` − 20 to `last` + 50, as far as there are sequence numbers. */
     squares: squaresOf(head),
+    /** Includes the next message, if that is parked. */
     parked,
     ...reading.summary(),
   };

@@ -3,37 +3,24 @@ import { textOf } from '../../shared/core/errors.ts';
 import { isNotFound } from '../../shared/core/not-found.ts';
 import { withTimeout } from '../../shared/core/time.ts';
 import { type WakingRuntime, wakeSubscription } from '../subscriptions/wake-subscription.ts';
-import type { EraseTarget } from './decide-selection.ts';
-import { type EraseParts, type Erasure, eraseMessages } from './erase.ts';
-import {
-  type ConsumerRemoval,
-  type ConsumerRemovalParts,
-  removeConsumer,
-} from './remove-consumer.ts';
+import { type EraseParts, eraseMessages } from './erase.ts';
+import { type ConsumerRemovalParts, removeConsumer } from './remove-consumer.ts';
 
 type Parts = WakingRuntime & { pubsub(): Promise<Pick<PubSub, 'topic'>> };
 
-type Preview = { readonly isPreview: boolean };
-
 /** The steps of one command that deletes data. With `isPreview` they only count. */
-export interface Removals {
-  /** Erases the data of the messages with a key, or of a stream. */
-  messages(target: EraseTarget, how: Preview): Promise<Erasure>;
-  /** Deletes the records of a consumer. Without `force`, it refuses one that may be in use. */
-  consumer(name: string, how: Preview & { readonly force?: boolean }): Promise<ConsumerRemoval>;
-}
+export type Removals = Awaited<ReturnType<typeof openRemovals>>;
 
 const lookUpMs = 30_000;
 
 /** @throws STORE_UNAVAILABLE */
-export async function openRemovals(
-  runtime: Parts,
-  onProgress?: EraseParts['onProgress'],
-): Promise<Removals> {
+export async function openRemovals(runtime: Parts, onProgress?: EraseParts['onProgress']) {
   const parts = { ...(await removalPartsOf(runtime)), onProgress };
   return {
-    messages: (target, how) => eraseMessages(parts, target, how),
-    consumer: (name, how) => removeConsumer(parts, name, how),
+    /** Erases the data of the messages with a key, or of a stream. */
+    messages: eraseMessages.bind(undefined, parts),
+    /** Deletes the records of a consumer. Without `force`, it refuses one that may be in use. */
+    consumer: removeConsumer.bind(undefined, parts),
   };
 }
 

@@ -57,14 +57,7 @@ const scannedAtOnce = 1_000;
  * @returns with each page, how many messages were read, and how many of those a later version wrote
  * @throws INVALID_SETTINGS without the index of due times; STORE_UNAVAILABLE
  */
-export async function* scanDelayed(
-  store: Pick<Sources['store'], 'inspect'>,
-  filter: DelayFilter,
-): AsyncGenerator<{
-  readonly rows: readonly DelayRow[];
-  readonly read: number;
-  readonly unreadable: number;
-}> {
+export async function* scanDelayed(store: Pick<Sources['store'], 'inspect'>, filter: DelayFilter) {
   const queries = store.inspect.begin();
   let after: string | undefined;
   do {

@@ -5,11 +5,6 @@ import type { MessageReport } from '../diagnosis/read-message.ts';
 import { decidePulls } from '../subscriptions/decide-pulls.ts';
 import { readEmulatorSubscriptions } from '../subscriptions/read-emulator.ts';
 
-export type StoppedWorkers = {
-  /** On the emulator: the subscriptions that no worker pulls, and for which the message may wait. */
-  readonly stopped: readonly string[];
-};
-
 function mayWaitFor(
   { lives }: MessageReport,
   { consumer, topic }: RegisteredSubscription,
@@ -21,11 +16,12 @@ function mayWaitFor(
   return topic === '' || topics.length === 0 || topics.includes(shortName(topic));
 }
 
+/** On the emulator, adds the subscriptions that no worker pulls, and for which the message may wait. */
 export async function withStoppedWorkers(
   config: Config,
   registered: readonly RegisteredSubscription[],
   report: MessageReport,
-): Promise<MessageReport & StoppedWorkers> {
+) {
   const onEmulator = (await readEmulatorSubscriptions(config)) ?? [];
   const stopped = registered.filter(
     (one) => decidePulls(one, onEmulator, report.nowMs)?.isStopped && mayWaitFor(report, one),

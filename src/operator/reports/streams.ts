@@ -20,15 +20,8 @@ import { beginReading, type Reading } from '../diagnosis/reading.ts';
 import { maxCounted, type Page, type ReadResult, type Sources } from '../diagnosis/sources.ts';
 import { consumersIn } from '../names/read-consumers.ts';
 import { countedInOneRead } from '../overview/decide.ts';
-import { mergedStreams, type StreamRow } from './decide-streams.ts';
+import { mergedStreams } from './decide-streams.ts';
 import { scansByStore } from './scans.ts';
-
-export type StreamsPage = Page<StreamRow> & {
-  /** The rows leave some consumers out. */
-  readonly hasMoreConsumers: boolean;
-  /** There are more dead letters than were read, so the rows may miss some. */
-  readonly hasMoreLetters: boolean;
-};
 
 const streamsInPage = 50;
 const lettersInPage = 15;
@@ -44,7 +37,7 @@ export async function readStreams(
   prefix = '',
   after?: string,
   of: string | number = 3,
-): Promise<StreamsPage> {
+) {
   const queries = store.inspect.begin();
   const [counters, consumers, letters] = await Promise.all([
     queries.counters(prefix, streamsInPage, after),
@@ -63,7 +56,9 @@ export async function readStreams(
   );
   return {
     ...mergedStreams(counters, cursors, streamsInPage, letters.rows),
+    /** There are more dead letters than were read, so the rows may miss some. */
     hasMoreLetters: letters.isMore,
+    /** The rows leave some consumers out. */
     hasMoreConsumers: consumers.length > shown.length,
     ...queries.summary(),
   };

@@ -14,24 +14,17 @@ import { retryNow } from './retry-now.ts';
 const depth = { rows: mostGroupedRetries, reads: 100_000, tasks: 1 };
 const messagesAtOnce = 8;
 
-export type RetryGroupResult = {
-  readonly requested: number;
-  /** Messages of the group that cannot run now. */
-  readonly unchanged: number;
-  /** More messages are retrying than were read. */
-  readonly isMore: boolean;
-  readonly text: string;
-};
-
 /**
  * "Retry now" for each message of a consumer that retries for one cause. Each message is changed
  * separately, so an interrupted call can be repeated.
+ * @returns `unchanged` counts the messages of the group that cannot run now. With `isMore`, more
+ * messages are retrying than were read
  * @throws INVALID_SETTINGS, STORE_UNAVAILABLE
  */
 export async function retryGroup(
   runtime: WakingRuntime,
   { consumer, cause }: { readonly consumer: string; readonly cause: string },
-): Promise<RetryGroupResult> {
+) {
   const streams = streamCommandsOf(runtime, runtime.delays, runtime.subscriptions);
   const sources = await sourcesOf(runtime);
   if (!/^[0-9a-f]{12}$/.test(cause))

@@ -107,6 +107,10 @@ export function streamCommandsOf(
       wakePushServices,
     }),
 
+    /**
+     * Shows and changes a consumer's position in its streams. `skip` throws `NoDeadLetterTopic`
+     * rather than lose a message.
+     */
     async commands(
       consumer: string,
       more?: Partial<FifoCommandParts>,
@@ -146,6 +150,7 @@ export function streamCommandsOf(
       return createFifoCommands(parts);
     },
 
+    /** Publishes a parked message again: its consumer runs it at once, and others see a duplicate. */
     redeliver: (message: Message): Promise<void> => newRedeliver()(message),
   };
 }

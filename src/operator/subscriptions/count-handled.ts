@@ -3,12 +3,6 @@ import { withStoreTimeouts } from '../../shared/core/time.ts';
 import { consumerScope } from '../../shared/dedup/run.ts';
 import { fifoOptions } from '../../shared/fifo/options.ts';
 
-export type HandledCounts = {
-  readonly messages: number;
-  readonly streams: number;
-  readonly isMore: boolean;
-};
-
 const maxRead = 2_000;
 
 /**
@@ -20,7 +14,7 @@ export async function countHandledSince(
   context: RuntimeContext,
   consumers: readonly string[],
   fromMs: number,
-): Promise<HandledCounts> {
+) {
   const { scans, streamRecords } = await context.store();
   const timed = <S extends object>(port: S) =>
     withStoreTimeouts(port, context.system.clock, fifoOptions.storeTimeoutMs.default);

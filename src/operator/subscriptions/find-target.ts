@@ -7,17 +7,10 @@ import type { NameKind } from '../names/decide-consumers.ts';
 import { resolveName } from '../names/resolve-name.ts';
 import { checkProject } from './projects.ts';
 
-/** The one consumer on which a call of the API acts. */
-export type Target = {
-  readonly consumer: string;
-  /** False if nothing is registered under the name, which is then taken as a consumer's. */
-  readonly isKnown: boolean;
-  /** The subscription, if this process handles it. */
-  readonly own: RunningSubscription | undefined;
-};
-
 /**
  * Takes the consumer that runs in this process, and otherwise the latest.
+ * @returns `isKnown` is false if nothing is registered under the name, which is then taken as a
+ * consumer's. `own` is the subscription, if this process handles it
  * @throws INVALID_SETTINGS for the full name of a subscription that uses another database;
  * STORE_UNAVAILABLE
  */
@@ -26,7 +19,7 @@ export async function findTarget(
   subscriptions: Iterable<RunningSubscription>,
   name: string,
   kind: NameKind,
-): Promise<Target> {
+) {
   const [running, short] = [[...subscriptions], shortName(name)];
   const exact = running.find(
     (one) => fullSubscriptionName(one.name, context.config.projectId) === name,
