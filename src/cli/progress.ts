@@ -1,19 +1,7 @@
 import { recordsRead } from '../shared/backends/records-read.ts';
 import type { Clock } from '../shared/core/ports.ts';
 
-export type Progress = {
-  /** Starts an activity. Its progress line appears once the activity has taken two seconds. */
-  begin(what: string): void;
-  /** Sets the current step, which the progress line shows in place of the records read. */
-  say(step: string): void;
-  /** Prints a line of the command's own output above the progress line. */
-  print(line: string): void;
-  /** Removes the progress line until its next update. */
-  clear(): void;
-  /** Hides the progress line while `work` runs, for example during a question. */
-  suspend<T>(work: () => Promise<T>): Promise<T>;
-  end(): void;
-};
+export type Progress = ReturnType<typeof createProgress>;
 
 export type ProgressParts = {
   readonly clock: Clock;
@@ -29,7 +17,7 @@ const everyMs = 1_000;
 const clearLine = '\r\u001b[K';
 
 /** Creates a progress line that is updated in place on the terminal, and erased at the end. */
-export function createProgress({ clock, print, terminal }: ProgressParts): Progress {
+export function createProgress({ clock, print, terminal }: ProgressParts) {
   let [what, step] = ['', ''];
   let fromMs = 0;
   let isShown = false;
@@ -52,20 +40,25 @@ export function createProgress({ clock, print, terminal }: ProgressParts): Progr
     cancel = clock.after(everyMs, show);
   };
   return {
-    begin(given) {
+    /** Starts an activity. Its progress line appears once the activity has taken two seconds. */
+    begin(given: string) {
       what = given;
       fromMs = clock.monotonicMs();
       if (terminal) cancel = clock.after(showAfterMs, show);
     },
-    say(given) {
+    /** Sets the current step, which the progress line shows in place of the records read. */
+    say(given: string) {
       step = given;
     },
-    print(line) {
+    /** Prints a line of the command's own output above the progress line. */
+    print(line: string) {
       clear();
       print(line);
     },
+    /** Removes the progress line until its next update. */
     clear,
-    async suspend(work) {
+    /** Hides the progress line while `work` runs, for example during a question. */
+    async suspend<T>(work: () => Promise<T>): Promise<T> {
       cancel?.();
       clear();
       const result = await work();

@@ -5,23 +5,7 @@ import type { Environment } from '../../shared/core/options.ts';
 type Absence = string | false;
 
 /** The parts that a deployment has, which determine what doctor checks. */
-export type Scope = {
-  /**
-   * Whether the deployment consists of the toolkit's Cloud Run functions. Their REDIS_URL is a
-   * secret, and is not in Terraform's outputs.
-   */
-  readonly isFunctions: boolean;
-  /** The kind of function that doctor's environment variables describe, if known. */
-  readonly kind: FunctionKind | undefined;
-  readonly usesRedis: boolean;
-  /** Whether the checked program stores deduplication keys. Only the delay function does not. */
-  readonly keepsKeys: boolean;
-  /** The collections that need their indexes and TTL policies, without the prefix. */
-  readonly collections: readonly string[] | 'all';
-  readonly without: {
-    readonly [Part in 'database' | 'streams' | 'outbox' | 'deadLetters' | 'release']: Absence;
-  };
-};
+export type Scope = ReturnType<typeof scopeOf>;
 
 /** Mirrors `local.collections` in terraform/main.tf. */
 const dedupCollections = ['ptk-dedup', 'ptk-duplicates', 'ptk-services'];
@@ -70,7 +54,7 @@ export function scopeOf(
   environment: Environment,
   deployed?: readonly FunctionKind[],
   own = functionOf(environment),
-): Scope {
+) {
   const present = deployed ?? (own && [own]);
   const [store, mode, delayMode] = ['STORE', 'DEDUP_MODE', 'DELAY_MODE'].map(
     (name) => environment[name]?.toLowerCase() ?? '',
@@ -85,11 +69,18 @@ export function scopeOf(
   const unless = (applies: boolean, detail = ''): Absence =>
     !applies && `not applicable: ${subject}${detail}`;
   return {
+    /**
+     * Whether the deployment consists of the toolkit's Cloud Run functions. Their REDIS_URL is a
+     * secret, and is not in Terraform's outputs.
+     */
     isFunctions: present !== undefined,
+    /** The kind of function that doctor's environment variables describe, if known. */
     kind: own,
     usesRedis: store === 'redis' || store === 'two-tier',
+    /** Whether the checked program stores deduplication keys. Only the delay function does not. */
     keepsKeys: own !== 'delay',
-    collections: isKeysOnly ? ofDedup : 'all',
+    /** The collections that need their indexes and TTL policies, without the prefix. */
+    collections: isKeysOnly ? ofDedup : ('all' as const),
     without: {
       database: unless(!(isKeysOnly && store === 'redis'), ', with keys in Redis and no database'),
       // Every feature except dedup deploys the indexes of streams and of the outbox.

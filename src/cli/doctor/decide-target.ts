@@ -1,7 +1,7 @@
 import { shortName } from '../../shared/core/names.ts';
 import type { Environment } from '../../shared/core/options.ts';
-import { type Scope, scopeOf } from './decide-scope.ts';
-import type { DeployedFunction, TerraformOutput } from './terraform-output.ts';
+import { scopeOf } from './decide-scope.ts';
+import type { TerraformOutput } from './terraform-output.ts';
 
 type Flags = {
   readonly subscription: readonly string[];
@@ -11,14 +11,7 @@ type Flags = {
 };
 
 /** What a run of doctor checks. */
-export type Target = {
-  /** The variables with which doctor opens its clients. */
-  readonly environment: Environment;
-  readonly scope: Scope;
-  readonly subscriptions: readonly string[];
-  /** The deployed functions. Each is checked against its own environment variables. */
-  readonly functions: readonly DeployedFunction[];
-};
+export type Target = ReturnType<typeof targetOf>;
 
 /**
  * Unsets STORE if Redis has no URL. Doctor never opens Redis, and Terraform's outputs omit the URL.
@@ -33,7 +26,7 @@ export function targetOf(
   shell: Environment,
   output: TerraformOutput | undefined,
   { subscription: named, consumer: name, project, live }: Flags,
-): Target {
+) {
   const deployed = output?.functions ?? [];
   const namesake =
     deployed.find(({ variables }) => variables.CONSUMER === name) ??
@@ -64,12 +57,14 @@ export function targetOf(
   const own = given.SUBSCRIPTION ?? '';
   const isListed = first !== undefined && listed.map(shortName).includes(own);
   return {
+    /** The variables with which doctor opens its clients. */
     environment: scope.isFunctions ? withoutRedis(given) : given,
     scope: {
       ...scope,
       usesRedis: scope.usesRedis || functions.some(({ variables }) => scopeOf(variables).usesRedis),
     },
     subscriptions: [...new Set(isListed ? listed : [...listed, own])].filter((name) => name !== ''),
+    /** The deployed functions. Each is checked against its own environment variables. */
     functions: functions.map((one) => ({ ...one, variables: withoutRedis(one.variables) })),
   };
 }

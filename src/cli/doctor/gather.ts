@@ -382,9 +382,7 @@ async function attemptLimitsOf(
     attemptLimits: queues.flatMap(({ queue, maxAttempts }) =>
       maxAttempts === undefined ? [] : [{ queue, maxAttempts }],
     ),
-    unlimitedQueues: queues.flatMap(({ queue, maxAttempts }) =>
-      maxAttempts === undefined ? [queue] : [],
-    ),
+    unlimitedQueues: queues.filter((one) => one.maxAttempts === undefined).map((one) => one.queue),
   };
 }
 

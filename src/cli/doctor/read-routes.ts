@@ -7,14 +7,10 @@ import type { Unchecked } from './facts.ts';
 import { type Live, memberOf } from './live-context.ts';
 import { readSubscription } from './read-pubsub.ts';
 
-export type Routes = {
-  readonly routes: readonly PushRoute[];
-  /** The subscriptions that push, or may push, and get no probe. */
-  readonly notChecked: readonly Unchecked[];
-};
+export type Routes = Awaited<ReturnType<typeof readRoutes>>;
 
 /** Finds out what is behind the endpoint of each push subscription. */
-export async function readRoutes(live: Live, names: readonly string[]): Promise<Routes> {
+export async function readRoutes(live: Live, names: readonly string[]) {
   const { place, settings, scope, functions, runtime, pubsub } = live;
   const subscriptions = await Promise.all(
     [...new Set(names)].map((name) => readSubscription(pubsub, name, place)),
@@ -48,6 +44,7 @@ export async function readRoutes(live: Live, names: readonly string[]): Promise<
   });
   return {
     routes: read.filter((one) => 'kind' in one),
+    /** The subscriptions that push, or may push, and get no probe. */
     notChecked: read.filter((one) => 'why' in one),
   };
 }

@@ -4,12 +4,7 @@ import type { Load, Usage } from './usage.ts';
 import { type Measure, total, type Way } from './ways.ts';
 
 /** One line of the monthly bill. */
-export type Item = {
-  readonly item: string;
-  readonly amount: number;
-  readonly unit: string;
-  readonly cost: number;
-};
+type Item = ReturnType<typeof itemOf>;
 
 /**
  * Terraform's defaults. A function has one CPU. Ten instances of the release service can handle the
@@ -101,7 +96,7 @@ export function billOf(way: Way, load: Load, usage: Usage, prices: Prices): Item
   ].filter(({ amount }) => amount > 0);
 }
 
-const itemOf = (item: string, amount: number, unit: string, price: number): Item => ({
+const itemOf = (item: string, amount: number, unit: string, price: number) => ({
   item,
   amount,
   unit,

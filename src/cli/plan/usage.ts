@@ -42,18 +42,7 @@ export type Load = Readonly<
 >;
 
 /** A setup's use of the cloud services under a load. */
-export type Usage = {
-  /** The operations of an average message. */
-  readonly counts: Counts;
-  /** The bytes that Pub/Sub bills for each publish or delivery. */
-  readonly messageBytes: number;
-  readonly taskBytes: number;
-  /** The stored data in the steady state, when data expires as fast as it is added. */
-  readonly storedGib: number;
-  readonly cacheGib: number;
-  /** Pushes a second, for each function. */
-  readonly pushes: readonly number[];
-};
+export type Usage = ReturnType<typeof usageOf>;
 
 /**
  * The approximate bytes that the toolkit's attributes, the id and the publish time add to a
@@ -68,7 +57,7 @@ const cacheAlertShare = 0.8;
 const streamIdleSeconds = 10;
 const gib = 2 ** 30;
 
-export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usage {
+export function usageOf(table: readonly CountedWay[], way: Way, load: Load) {
   const { delay, ...prompt } = way;
   const single = countsOf(table, prompt, 'single');
   const instead = (arrival: Arrival) =>
@@ -113,11 +102,15 @@ export function usageOf(table: readonly CountedWay[], way: Way, load: Load): Usa
   const perMs = load.perSecond / 1_000;
   const functions = way.via === 'functions' ? [handling, ...(delay ? [delaying] : [])] : [];
   return {
+    /** The operations of an average message. */
     counts,
+    /** The bytes that Pub/Sub bills for each publish or delivery. */
     messageBytes: Math.max(load.bytes + envelopeBytes, leastBilledBytes),
     taskBytes,
+    /** The stored data in the steady state, when data expires as fast as it is added. */
     storedGib: (perMs * byteMs) / gib,
     cacheGib: (perMs * total(counts, 'redisBytes') * load.keepMs) / gib / cacheAlertShare,
+    /** Pushes a second, for each function. */
     pushes: functions.map((stage) => total(stage, 'deliveries') * load.perSecond),
   };
 }

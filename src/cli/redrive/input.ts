@@ -6,21 +6,6 @@ import { UsageError } from '../command-line/failure.ts';
 import { checkSubscriptionFlag, checkTopicFlag, wholeNumber } from '../command-line/flag-values.ts';
 import type { Invocation } from '../command-line/invocation.ts';
 
-export type RedriveCommand = {
-  /** If `undefined`, the subscription of the project's dead-letter topic is used. */
-  readonly subscription: string | undefined;
-  /** How to resolve the dead letters. If `undefined`, they are only listed. */
-  readonly as: Redrive | undefined;
-  readonly messageIds: ReadonlySet<string>;
-  readonly choice: Choice;
-  readonly topic: string | undefined;
-  readonly limit: number;
-  readonly dryRun: boolean;
-  readonly json: boolean;
-  /** Settings from flags, which override the environment. */
-  readonly settings: Readonly<Record<string, string>>;
-};
-
 /** The filters that select dead letters. An empty list matches every dead letter. */
 export type Choice = {
   readonly reasons: readonly Reason[];
@@ -32,7 +17,7 @@ export type Choice = {
 };
 
 /** Validates the flags; throws an error that names the invalid flag and the allowed values. */
-export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveCommand {
+export function redriveCommandOf({ flags }: Invocation<'redrive'>) {
   const { subscription, topic, list, store, consumer } = flags;
   checkSubscriptionFlag(subscription);
   if (list && flags.as !== undefined)
@@ -51,7 +36,9 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
     );
   checkTopicFlag('topic', topic);
   return {
+    /** If `undefined`, the subscription of the project's dead-letter topic is used. */
     subscription,
+    /** How to resolve the dead letters. If `undefined`, they are only listed. */
     as,
     topic,
     limit,
@@ -64,6 +51,7 @@ export function redriveCommandOf({ flags }: Invocation<'redrive'>): RedriveComma
       keys: flags.key,
       leastAgeMs: checkedAge(flags['older-than']),
     },
+    /** Settings from flags, which override the environment. */
     settings: {
       ...(store !== undefined && { STORE: store }),
       ...(consumer !== undefined && { CONSUMER: consumer }),

@@ -1,21 +1,14 @@
-import type { DeadLetterGroups } from '../../operator/dead-letters/groups.ts';
 import { quick } from '../../operator/diagnosis/read-problems.ts';
 import { retryListOverhead } from '../../operator/diagnosis/read-retrying.ts';
 import { countedInOneRead } from '../../operator/overview/decide.ts';
 import type { Badges } from '../../operator/reports/badges.ts';
-import type { Reports } from '../../operator/reports/reports.ts';
-import type { LimitedRows, RetryingRow } from '../../shared/backends/store/inspection.ts';
 import type { PageReader } from './page-reports.ts';
 
 /**
  * The blocked streams, dead letters and retries that the overview groups by cause. A list is absent
  * if it is too short to need groups, or if the page has reached its limit of database reads.
  */
-export type CauseLists = {
-  readonly blocked: Awaited<ReturnType<Reports['blockedGroups']>> | undefined;
-  readonly letters: DeadLetterGroups | undefined;
-  readonly retrying: LimitedRows<RetryingRow> | undefined;
-};
+export type CauseLists = Awaited<ReturnType<typeof readCauseLists>>;
 
 /** The most blocked streams, and the most dead letters, that one refresh reads for grouping. */
 const scanReads = 40;
@@ -59,7 +52,7 @@ export async function readCauseLists(
   view: { readonly read: PageReader },
   badges: Badges,
   spareReads: number,
-): Promise<CauseLists> {
+) {
   const counts = { blocked: badges.blocked.count, letters: badges.deadLetters?.count ?? 0 };
   let left = spareReads;
   const limitOf = (list: keyof typeof counts) =>
