@@ -76,10 +76,10 @@ export type OperatorParts = WakingRuntime & {
 };
 
 /** The operator of a runtime. Nothing is opened or sent before its first call. */
-export const operatorOf = (runtime: OperatorParts): Operator => ({
-  forOneCommand: () => operatorOf(withRegistryReadOnce(runtime)),
-  ...callsOf(runtime),
-});
+export function operatorOf(runtime: OperatorParts): Operator {
+  const forOneCommand = () => operatorOf(withRegistryReadOnce(runtime));
+  return Object.assign(callsOf(runtime), { forOneCommand });
+}
 
 function callsOf(runtime: OperatorParts) {
   const { delays, subscriptions: running, store } = runtime;
