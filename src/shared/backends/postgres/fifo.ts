@@ -17,7 +17,14 @@ import { watchingParked } from './due.ts';
 import { extendedRecordStore, recordStoreOver, sharePuts } from './records.ts';
 import { defaultLockTimeout, type Server } from './server.ts';
 import { always, instant, list, millis, raw, type Sql, sql } from './sql.ts';
-import { hasId, newVersion, storedOfRow, unreadBytesOf, type Write } from './table.ts';
+import {
+  hasId,
+  isUntouchedRow,
+  newVersion,
+  storedOfRow,
+  unreadBytesOf,
+  type Write,
+} from './table.ts';
 import type { Tables } from './tables.ts';
 import { withUnitStart } from './unit-starts.ts';
 
@@ -41,6 +48,12 @@ function messageOf(parked: Parked): Message {
 }
 
 /**
+ * Above READ COMMITTED, deleting a row that has changed since the snapshot fails the transaction. Every
+ * sweep postpones a parked message, so a long handler would never commit. A sweep deletes such a row later.
+ */
+const deletesWithoutConflict = sql`(current_setting('transaction_isolation') = 'read committed' OR ${isUntouchedRow})`;
+
+/**
  * Adds changes of parked messages to a write of cursors. They apply only if a cursor is written.
  * @returns the members of a `WITH` clause, of which `written` has the written cursors
  */
@@ -51,8 +64,9 @@ export function withParking(
 ): Sql {
   const isWritten = raw('EXISTS (SELECT FROM written)');
   const ids = unpark.map(parkedId).filter((id) => !park || id !== parkedId(park));
+  const mayDelete = sql`${isWritten} AND ${deletesWithoutConflict}`;
   const unparking =
-    ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, isWritten)})` : raw('');
+    ids.length > 0 ? sql`, unparked AS (${parked.remove(ids, mayDelete)})` : raw('');
   const parking = park
     ? sql`, parked AS (${parked.insert([writeOf(park)], newVersion(), 'replace', isWritten)})`
     : raw('');

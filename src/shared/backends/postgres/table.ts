@@ -284,6 +284,9 @@ export function createTable<R>(
 export const unreadBytesOf = (row: Row | undefined): number | undefined =>
   row?.body?.startsWith('#') ? Number(row.body.slice(1)) : undefined;
 
+/** Whether no other transaction has written or locked this version of the row `t`, even one that was rolled back. */
+export const isUntouchedRow = raw("t.xmax::text IN ('0', t.xmin::text)");
+
 export const hasId = (ids: readonly string[]): Sql =>
   ids.length === 1
     ? sql`t.id = ${storedName(ids[0] ?? '')}`

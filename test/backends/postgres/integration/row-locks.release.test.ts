@@ -483,6 +483,31 @@ describe('isolation', () => {
     ]);
   });
 
+  test.each([
+    ['repeatable read', {}],
+    ['serializable', { batch: { size: 2, waitMs: 1 } }],
+  ] as const)(
+    'at %s, a parked message commits although a sweep postpones it during each run',
+    async (isolation, more) => {
+      const { ptk, effects, schema, rows } = await begin({ options: { isolation } });
+      const attempts: number[] = [];
+      const handle = async (_: unknown, { transaction, attempt }: Context) => {
+        if (attempts.push(attempt) === 1) throw new Error('planned');
+        await transaction.query(adding(effects), ['a']);
+        await rows(`update ${schema}.parked set due_at = now(), version = gen_random_uuid()`);
+      };
+      const options = { transaction: true, retry: { minMs: 1 }, ...more } as const;
+      await ptk.subscribe('orders', handle as never, options);
+      await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
+      await expect
+        .poll(() => attempts.length > 2 || rows(`select n from ${effects}`))
+        .not.toEqual([]);
+      expect(attempts).toEqual([1, 2]);
+      const parkedAfterTick = () => ptk.tick().then(() => rows(`select from ${schema}.parked`));
+      await expect.poll(parkedAfterTick).toEqual([]);
+    },
+  );
+
   test('still works when a connection discards its plans', async () => {
     const options = { isolation: 'repeatable read' } as const;
     const { ptk, pool } = await begin({ options, pool: { max: 1, idleTimeoutMillis: 0 } });

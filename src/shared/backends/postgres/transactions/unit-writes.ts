@@ -18,7 +18,7 @@ import {
   statementOf,
   templateOf,
 } from '../sql.ts';
-import { newVersion, type Write } from '../table.ts';
+import { isUntouchedRow, newVersion, type Write } from '../table.ts';
 import type { Tables } from '../tables.ts';
 import { commitStatement, type Marks } from './commit-writes.ts';
 import { releaseSavepoint } from './handler-attempt.ts';
@@ -32,12 +32,6 @@ const rewriteAfterMs = 1_000;
 /** The lock by which a single message finds a running duplicate without a wait. */
 const tryLock = (lock: Sql): Sql =>
   sql`(SELECT pg_try_advisory_xact_lock(hashtextextended(${lock}, 0)))`;
-
-/**
- * A cursor keeps the id of a write that was rolled back. A second unit on that revision would repeat
- * the fence of the first.
- */
-const hasHadNoUnit = raw("t.xmax::text IN ('0', t.xmin::text)");
 
 // The server has no room for an advisory lock on each key of a batch, so a timeout ends the wait.
 const isImpatient = raw(
@@ -73,7 +67,8 @@ export function createUnitWrites({ settings, clock, system }: Server, tables: Ta
   function templateFor(rows: 'key' | 'cursor' | 'both', limits: string) {
     const [version, mayWrite] = [named('unit', 'version'), tryLock(named('unit', 'lock'))];
     const isAbsent = sql`NOT EXISTS (SELECT FROM ${dedup.name} t WHERE t.id = ${named('unit', 'id')})`;
-    const mayMove = sql`${mayWrite} AND ${hasHadNoUnit} AND ${rows === 'both' ? always : isAbsent}`;
+    // A second unit on the same revision of the cursor would repeat the fence of the first.
+    const mayMove = sql`${mayWrite} AND ${isUntouchedRow} AND ${rows === 'both' ? always : isAbsent}`;
     const writes = [
       ...(rows === 'cursor' ? [] : [dedup.insert('named', version, 'skip', mayWrite)]),
       ...(rows === 'key' ? [] : [cursors.update('named', version, mayMove)]),
