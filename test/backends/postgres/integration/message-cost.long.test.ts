@@ -29,13 +29,13 @@ test.each([
     'a stream and a transaction',
     { transaction: true },
     true,
-    { inTransaction: 6, outside: 3, dedup: 1, cursors: 2 },
+    { inTransaction: 5, outside: 3, dedup: 1, cursors: 2 },
   ],
   [
     'a stream and a batch',
     { transaction: true, batch },
     true,
-    { inTransaction: 7, outside: 4, dedup: 1, cursors: 2 },
+    { inTransaction: 5, outside: 3, dedup: 1, cursors: 2 },
   ],
 ])(
   'a busy worker keeps to its statements and row writes with %s',

@@ -497,7 +497,7 @@ describe('isolation', () => {
         await rows(`update ${schema}.parked set due_at = now(), version = gen_random_uuid()`);
       };
       const options = { transaction: true, retry: { minMs: 1 }, ...more } as const;
-      await ptk.subscribe('orders', handle as never, options);
+      await ptk.subscribe('orders', handle as never, options as never);
       await ptk.publish('orders', { key: 'a', stream: 's', text: '' });
       await expect
         .poll(() => attempts.length > 2 || rows(`select n from ${effects}`))
