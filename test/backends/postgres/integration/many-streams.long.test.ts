@@ -141,6 +141,7 @@ test('streams share a read of their entries, and a large or unreadable page affe
       { reason: { code: 'RECORD_UNREADABLE' } },
       { value: ['one c 1', 'one a 1'] },
     ]);
-    expect(workIn(sent)).toHaveLength(2);
+    // The notifications of the commits above may still be on their way.
+    expect(workIn(sent).filter((text) => text.includes('.outbox '))).toHaveLength(2);
   }
 });
